@@ -569,6 +569,20 @@ def test_a_group_can_take_over_another(sluice, topic, workers):
     assert received.get(timeout=LIMIT).text == "b"
 
 
+def test_a_replacement_inherits_a_filter_unless_it_is_none(sluice, topic, workers):
+    sluice.publish(topic, "a", key="a")
+    old = {"topic_name": topic, "group": "old", "ack": "each", "filter": {"key": "a"}}
+    sluice.request("POST", "/consumer/register", old)
+    stop = workers.start(print, group="same", start={"group": "old"})
+    sluice.job(sluice.publish(topic, "a", key="a"), group="same").result(LIMIT)
+    stop()
+    assert group_of(sluice, topic, "same")["settings"]["filter"] == {"key": "a"}
+    sluice.publish(topic, "b", key="b")
+    received = queue.Queue()
+    workers.start(received.put, group="all", start={"group": "same"}, filter=None)
+    assert received.get(timeout=LIMIT).text == "b"
+
+
 def generator(_):
     yield
 
@@ -605,6 +619,9 @@ def test_a_group_in_partition_order_is_rejected_and_unchanged(sluice, topic):
     for options in ({}, {"lease": 5}):
         with pytest.raises(SluiceError, match="order 'partition'"):
             in_thread(sluice.work, topic, print, group=topic, **options).result(LIMIT)
+    with pytest.raises(SluiceError, match="order 'partition'"):
+        in_thread(sluice.work, topic, print, group="new", start={"group": topic}).result(LIMIT)
+    assert not group_of(sluice, topic, topic)["paused"]
     assert group_of(sluice, topic, topic)["settings"]["lease_ms"] == 30_000
 
 

@@ -490,7 +490,7 @@ test('a forwarder whose group is deleted during a pause exits, and does not crea
   await forwarder.logged(DOWN)
   const registration = { topic_name: 'deleted', group: 'workers', ack: 'each' }
   const { consumer_id } = await sluice.request('POST', '/consumer/register', registration)
-  await sluice.request('POST', '/consumer/deregister', { topic_name: 'deleted', consumer_id })
+  await sluice.request('POST', '/consumer/deregister', { topic_name: 'deleted', consumer_id, force: true })
   expect(await forwarder.exited()).toBe(1)
   expect(await settingsOf('deleted')).toBeUndefined()
 })
@@ -544,7 +544,7 @@ test('a job keeps its webhook id through replacements of its group, also when a 
     group: 'blue',
     ack: 'each',
   })
-  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id })
+  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id, force: true })
   await run('blue', '--from', 'group:green', '--filter', '{"key":["a","b"]}')
   await run('other')
   const [first, ...later] = requests.map(({ headers }) => headers['webhook-id'])

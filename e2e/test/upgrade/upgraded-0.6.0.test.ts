@@ -43,7 +43,7 @@ const replacedGroup: Scenario = async ({ sluice: old }) => {
   const { replaced, next, failed } = await replaceGroup(old, 'kept')
 
   return async ({ sluice }) => {
-    await replaced.send('deregister')
+    await replaced.send('deregister', { force: true })
     await retry(sluice, failed)
     expect(await ranBy(next)).toEqual(FAILED_AND_WAITING)
   }
@@ -51,7 +51,7 @@ const replacedGroup: Scenario = async ({ sluice: old }) => {
 
 const deletedGroup: Scenario = async ({ sluice: old }) => {
   const { replaced, next, failed } = await replaceGroup(old, 'deleted')
-  await replaced.send('deregister')
+  await replaced.send('deregister', { force: true })
   for (const job of failed) await reaches(old, job, 'unknown')
 
   return async ({ sluice }) => {
@@ -73,7 +73,7 @@ const narrowedGroup: Scenario = async ({ sluice: old }) => {
       start: { group: 'workers' },
       filter: { key: { not: 'a' } },
     })
-    await replaced.send('deregister')
+    await replaced.send('deregister', { force: true })
     await retry(sluice, failed)
     expect([await ranBy(next), await ranBy(rest)]).toEqual([['a-failed'], ['b-failed', 'b-waiting']])
   }
@@ -101,7 +101,7 @@ const widenedGroup: Scenario = async ({ sluice: old }) => {
   const { first, narrow, wide, left, unwanted, completed } = await narrowAndWiden(old, topic)
 
   return async ({ sluice }) => {
-    await narrow.send('deregister')
+    await narrow.send('deregister', { force: true })
     expect(await ranBy(wide)).toEqual(['a3'])
     expect(await sluice.job(unwanted).cancel()).toMatchObject({ state: 'cancelled' })
     await expect(first.send('deregister')).rejects.toThrow('1 waiting and 0 failed')
@@ -127,7 +127,7 @@ const deletedWiderGroup: Scenario = async ({ sluice: old }) => {
   await joinGroup(old, topic, { group: 'last', start: { group: 'all' } })
 
   return async ({ sluice }) => {
-    await wide.send('deregister')
+    await wide.send('deregister', { force: true })
     expect(await sluice.job(job).status()).toMatchObject({ state: 'unknown' })
   }
 }

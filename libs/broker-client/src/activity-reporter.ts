@@ -5,6 +5,10 @@ import type { Logger } from 'pino'
 type ActorKind = 'producer' | 'consumer'
 
 const INTERVAL_MS = 1000
+/** The time within which activity normally reaches the metadata: one report, and one commit by the leader. */
+export const REPORT_LAG_MS = 2500
+/** How often a consumer with a waiting request or an open stream is reported. */
+const WAITING_REPORT_MS = 5000
 /** The limit of one report, for producers and for consumers. The rest go into the next report. */
 const REPORTED_MAX = 10_000
 /** The limit for producers and for consumers. The least recently seen, which were already reported, are evicted. */
@@ -19,6 +23,9 @@ export class ActivityReporter {
   readonly #logger: Logger
   readonly #seen = { producer: new Map<number, number>(), consumer: new Map<number, number>() }
   readonly #unreported = { producer: new Set<number>(), consumer: new Set<number>() }
+  /** The number of waiting requests and open streams, by consumer id. */
+  readonly #waiting = new Map<number, number>()
+  #waitingSeenAt = -Infinity
   #stop: (() => void) | undefined
   #sending: Promise<void> | undefined
 
@@ -34,6 +41,7 @@ export class ActivityReporter {
 
   start(): void {
     this.#stop ??= sharedInterval(INTERVAL_MS, () => {
+      this.#seeWaiting()
       this.#sending ??= this.report().finally(() => (this.#sending = undefined))
     })
   }
@@ -48,6 +56,19 @@ export class ActivityReporter {
       const oldest = seen.keys().next().value!
       seen.delete(oldest)
       this.#unreported[kind].delete(oldest)
+    }
+  }
+
+  /** Counts a consumer as active until the result is disposed. */
+  waiting(consumerId: number): Disposable {
+    const waiting = this.#waiting
+    waiting.set(consumerId, (waiting.get(consumerId) ?? 0) + 1)
+    return {
+      [Symbol.dispose]() {
+        const count = waiting.get(consumerId)! - 1
+        if (count === 0) waiting.delete(consumerId)
+        else waiting.set(consumerId, count)
+      },
     }
   }
 
@@ -74,6 +95,13 @@ export class ActivityReporter {
     this.#stop?.()
     this.#stop = undefined
     await this.#sending
+  }
+
+  #seeWaiting(): void {
+    const now = this.#clock.monotonic()
+    if (now - this.#waitingSeenAt < WAITING_REPORT_MS) return
+    this.#waitingSeenAt = now
+    for (const id of this.#waiting.keys()) this.seen('consumer', id)
   }
 
   #take(kind: ActorKind): (readonly [number, number])[] {

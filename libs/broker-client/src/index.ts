@@ -1,4 +1,4 @@
-export { ActivityReporter } from './activity-reporter.js'
+export { ActivityReporter, REPORT_LAG_MS } from './activity-reporter.js'
 export { addressText, type BrokerAddress } from './broker-address.js'
 export { BrokerLinks } from './broker-links.js'
 export { judgeFailure } from './call-failure.js'

@@ -33,6 +33,7 @@ export const PROBLEMS = {
   GROUP_NOT_FOUND: { status: 404, title: 'The consumer group does not exist' },
   GROUP_NOT_EMPTY: { status: 409, title: 'The group has members or running jobs' },
   GROUP_MISMATCH: { status: 409, title: 'The request conflicts with the settings of the consumer group' },
+  START_REQUIRED: { status: 409, title: 'The consumer group needs a start position' },
   TRANSACTION_NOT_FOUND: { status: 404, title: 'The transactional id does not exist' },
   TRANSACTION_NOT_OPEN: { status: 409, title: 'The transaction is not open' },
   TRANSACTION_UNFINISHED: { status: 409, title: 'The transaction is unfinished' },

@@ -75,11 +75,16 @@ export const ERROR_CODES = {
   GROUP_NOT_EMPTY: {
     retriable: false,
     summary:
-      'a Kafka group has members, so it cannot be moved or deleted; the group to start from has running jobs; or the group to delete has jobs that its replacement left behind',
+      'a Kafka group has members, so it cannot be moved or deleted; the group to start from has running jobs; or the group to delete has active members, or jobs that its replacement left behind',
   },
   GROUP_MISMATCH: {
     retriable: false,
     summary: 'the request conflicts with a setting of the consumer group that cannot be changed',
+  },
+  START_REQUIRED: {
+    retriable: false,
+    summary:
+      'the name of a new group belongs to a replaced, a forcibly deleted or a Kafka group, so it needs a start position',
   },
   TRANSACTION_NOT_FOUND: {
     retriable: false,

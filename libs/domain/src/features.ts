@@ -112,6 +112,10 @@ export const FEATURE_LEVELS = {
   checkedDedupGroups: 12,
   /** An ambiguous cron expression or time zone is rejected. */
   unambiguousSchedules: 12,
+  /** An active group is deleted only by force. Its name then needs an explicit start, like a replaced one or a Kafka group's. */
+  retiredGroups: 12,
+  /** A group that replaces another inherits the settings that it does not give. */
+  inheritedSettings: 12,
   /** A tick that stands for missed ticks has their number in a header. */
   missedTickCounts: 12,
   /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */

@@ -88,6 +88,7 @@ export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-me
 export { fromStoredTopic, type StoredPartition, type StoredTopic } from './stored/stored-topic.js'
 export { awaitedGroups, isMistypedGroup, workerGroupsOf } from './state/awaited-groups.js'
 export { type JobRunner, type RunnerChoices, runnerChoices, runnersOf } from './state/job-runners.js'
+export { isRetiredName, RETIRED_GROUPS_MAX } from './state/retired-groups.js'
 export { activeTermsOf, isOrReplaces, lineageOf, PREDECESSORS_MAX } from './state/takeovers.js'
 export { takeoverConflict } from './state/takeover-conflicts.js'
 export {

@@ -24,6 +24,7 @@ import { ConsumerOffsets } from './consumer-offsets.js'
 import { JobPolls } from './jobs/job-polls.js'
 import { addJobRoutes } from './jobs/job-routes.js'
 import { GroupNotFound } from './group-not-found.js'
+import { GroupDeletion } from './group-deletion.js'
 import { GroupTakeovers } from './group-takeovers.js'
 import { KafkaGroupChanges } from './kafka-group-changes.js'
 import { Queues } from './queues.js'
@@ -157,6 +158,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         consumeService,
         offsets,
         groups,
+        deletion: new GroupDeletion({ ...shared, offsets, takeovers }),
         queues: new Queues({ ...shared, offsets, groups, namesakes, takeovers }),
         keyBacklogs: new KeyBacklogs(shared),
         kafkaChanges: new KafkaGroupChanges(shared),

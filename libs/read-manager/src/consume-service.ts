@@ -34,7 +34,7 @@ interface Read {
 
 interface ConsumeParts extends ModeParts {
   readonly directory: ConsumerDirectory
-  readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly activity: Pick<ActivityReporter, 'seen' | 'waiting'>
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits
@@ -72,6 +72,7 @@ export class ConsumeService {
       request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
+    using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
     let pushed: PushResult | undefined
     for (let isFirst = true; ; isFirst = false) {
       // The consumer may have been paused, changed or deregistered during a wait.

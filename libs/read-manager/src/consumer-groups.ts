@@ -16,6 +16,7 @@ import { type Clock, Task } from '@sluice/foundation'
 import { changedSettings, type ConsumerInfo, groupRetentionWarnings, isReplaced } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
+import { checkNotRetired } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
@@ -109,32 +110,6 @@ export class ConsumerGroups {
     const warnings = [...this.#takeovers.rerunWarnings(predecessor, consumer)]
     if (message !== undefined) warnings.push({ code: 'JOBS_LEFT_BEHIND', message })
     return { ...(left && { left_behind: left }), ...(warnings.length > 0 && { warnings }) }
-  }
-
-  /**
-   * Deletes any consumer, and returns the jobs that its replacement had left behind.
-   * @throws BrokerError GROUP_NOT_EMPTY, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH
-   */
-  async delete(request: {
-    readonly consumerId: ConsumerId
-    readonly topic: TopicName
-    readonly discardsJobs: boolean
-  }): Promise<LeftBehind | undefined> {
-    await this.#metadata.refresh()
-    const consumer = this.#metadata.state.consumer(request.consumerId)
-    let left: LeftBehind | undefined
-    if (consumer?.topic === request.topic) {
-      left = await this.#takeovers.leftBehind(consumer)
-      const text = leftBehindText(consumer, left)
-      if (text !== undefined && !request.discardsJobs)
-        throw new BrokerError(
-          'GROUP_NOT_EMPTY',
-          `${text} To discard them, use "sluice group delete --discard-jobs" (HTTP: "discard_jobs": true).`,
-          { outcome: 'no' },
-        )
-    }
-    await this.#offsets.deregister(request)
-    return left
   }
 
   /**
@@ -265,8 +240,11 @@ export class ConsumerGroups {
 
   async #start(registration: GroupRegistration): Promise<[ConsumerInfo, Warnings]> {
     const { start } = registration
-    if (start === undefined)
-      return Promise.all([this.#create(registration), this.#namesakes.replayWarnings(registration)])
+    if (start === undefined) {
+      checkNotRetired(this.#metadata.state, registration)
+      const warnings = await this.#namesakes.checkImplicitStart(registration)
+      return [await this.#create(registration), warnings]
+    }
     if (start.kind === 'group') return [await this.#takeOver(registration, start.groupName), []]
     if (start.kind !== 'kafka') return [await this.#create(registration), []]
     const { targets, warnings } = await this.#namesakes.startOf(registration)
@@ -293,7 +271,7 @@ export class ConsumerGroups {
 
   async #createAfter(registration: GroupRegistration, predecessor: ConsumerInfo): Promise<ConsumerInfo> {
     const { topic, groupName } = registration
-    const consumerId = await this.#register(registration, { predecessorId: predecessor.id })
+    const consumerId = await this.#register(registration, { predecessor })
     try {
       await this.#takeovers.copy(predecessor, consumerId)
     } catch (error) {
@@ -346,9 +324,12 @@ export class ConsumerGroups {
 }
 
 /** @throws BrokerError GROUP_MISMATCH, INVALID_REQUEST */
-export function checkJoin(consumer: ConsumerInfo, { ack, settings }: GroupRegistration): void {
+export function checkJoin(consumer: ConsumerInfo, { ack, start, settings }: GroupRegistration): void {
   if (ack !== consumer.ack) throw ackMismatch(consumer, ack)
   checkChange(consumer, settings)
+  const filter = consumer.leases?.filter
+  if (filter !== undefined && start?.kind === 'group' && start.dropsFilter === true)
+    throw mismatch(consumer, { field: 'filter', from: filter, to: 'none' }, fixedAdvice(consumer, 'filter'))
 }
 
 /**

@@ -31,6 +31,7 @@ import {
   type TopicInfo,
 } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
+import { successorSettings } from './successor-settings.js'
 
 /** How long a pause waits for the other read managers to stop delivering. It is usually enough, but no guarantee. */
 export const PAUSE_PROPAGATION_MS = 50
@@ -71,7 +72,7 @@ export interface ResolvedStart {
   /** The positions for `start: kafka`. Other partitions start at their oldest message. */
   readonly kafkaTargets?: ReadonlyMap<GroupId, SeekTarget>
   /** For a start from another group. The caller copies that group's position. */
-  readonly predecessorId?: ConsumerId
+  readonly predecessor?: ConsumerInfo
 }
 
 interface SeekFlags {
@@ -116,11 +117,14 @@ export class ConsumerOffsets {
   async register(
     registration: RegisterConsumerRequest,
     host: string | undefined,
-    { kafkaTargets, predecessorId }: ResolvedStart = {},
+    { kafkaTargets, predecessor }: ResolvedStart = {},
   ): Promise<Registered> {
     const { topic, topicField, start = EARLIEST, ack, settings, isEphemeral } = registration
     const { defaultRetry } = this.#metadata.state.settings
-    const leases = ack === 'each' ? newLeaseTerms(topic, settings, defaultRetry) : undefined
+    const inherited =
+      predecessor && successorSettings(this.#metadata.state.settings, predecessor, registration)
+    const leases =
+      inherited?.leases ?? (ack === 'each' ? newLeaseTerms(topic, settings, defaultRetry) : undefined)
     if (this.#metadata.state.topic(topic) === undefined) {
       await this.#metadata.refresh()
       if (this.#metadata.state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
@@ -133,10 +137,10 @@ export class ConsumerOffsets {
         start: start.kind === 'time' ? { time: start.ms } : start.kind,
         ack,
         ...(leases === undefined ? {} : { leases }),
-        autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
+        autoOffsetReset: inherited?.autoOffsetReset ?? settings.autoOffsetReset ?? 'earliest',
         ...(host !== undefined && { host }),
         ...(isEphemeral && { isEphemeral }),
-        ...(predecessorId !== undefined && { predecessorId }),
+        ...(predecessor && { predecessorId: predecessor.id }),
       },
       // At worst, a retry leaves an unused consumer id.
       { timeoutMs: this.#timeoutMs, retriable: true },

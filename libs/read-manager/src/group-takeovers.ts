@@ -12,6 +12,7 @@ import type { ConsumerOffsets } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import { countLeftBehind, type LeftBehind } from './jobs/left-behind.js'
 import type { Warnings } from './kafka-namesakes.js'
+import { successorSettings } from './successor-settings.js'
 
 interface Parts {
   readonly metadata: Pick<MetadataFollower, 'state' | 'propose'>
@@ -35,9 +36,10 @@ export class GroupTakeovers {
 
   /**
    * The caller refreshes the metadata first.
-   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, GROUP_LIMIT
+   * @throws BrokerError TOPIC_NOT_FOUND, GROUP_NOT_FOUND, GROUP_MISMATCH, GROUP_LIMIT, INVALID_REQUEST
    */
-  predecessor({ topic, topicField, settings }: RegisterConsumerRequest, groupName: string): ConsumerInfo {
+  predecessor(registration: RegisterConsumerRequest, groupName: string): ConsumerInfo {
+    const { topic, topicField } = registration
     const { state } = this.#parts.metadata
     if (state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
     const consumer = state.consumerOfGroup(topic, groupName)
@@ -48,7 +50,8 @@ export class GroupTakeovers {
         'GROUP_MISMATCH',
         `Group ${groupName} of topic ${topic} has "ack": "${consumer.ack}". A new group can only start from one with "ack": "each".`,
       )
-    const conflict = takeoverConflict(state, consumer, settings.filter)
+    const { filter } = successorSettings(state.settings, consumer, registration).leases
+    const conflict = takeoverConflict(state, consumer, filter)
     if (conflict !== undefined) throw rejection('GROUP_MISMATCH', conflict)
     if (consumer.predecessors?.length === PREDECESSORS_MAX)
       throw rejection(

@@ -5,9 +5,10 @@ import {
   type ResponseOf,
   type SeekTarget,
 } from '@sluice/contracts'
-import { BrokerError, GROUP_LOG, type GroupId } from '@sluice/domain'
+import { BrokerError, GROUP_LOG, type GroupId, hadFeature } from '@sluice/domain'
 import { endedWithin } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
+import { startRequired } from './implicit-start.js'
 
 interface Parts {
   readonly metadata: Pick<MetadataFollower, 'state'>
@@ -71,8 +72,24 @@ export class KafkaNamesakes {
     return { targets, warnings: skippedCount > 0 ? [{ code: 'MESSAGES_SKIPPED', message }] : [] }
   }
 
-  /** Warns if a start at the oldest message replays what the Kafka group has consumed. A failed or slow check does not warn. */
-  async replayWarnings(group: NewGroup): Promise<Warnings> {
+  /**
+   * Rejects a new group without a start position if the Kafka group has offsets in its topic. A failed check fails the request.
+   * @throws BrokerError START_REQUIRED
+   */
+  async checkImplicitStart(group: NewGroup): Promise<Warnings> {
+    const { featureLevel } = this.#parts.metadata.state.settings
+    if (!hadFeature(featureLevel, 'retiredGroups')) return this.#replayWarnings(group)
+    if ((await this.#read(group, this.#parts)).commits.length === 0) return []
+    throw startRequired(
+      `Kafka group ${group.groupName} has offsets in ${group.topic}, and a new group with its name would replay the topic. To continue at those offsets, use from: 'kafka'.`,
+    )
+  }
+
+  /**
+   * Warns if a start at the oldest message replays what the Kafka group has consumed. A failed or slow check does not warn.
+   * Only level 11 needs this. Remove it in the release after 0.11.0.
+   */
+  async #replayWarnings(group: NewGroup): Promise<Warnings> {
     const { groupName, topic } = group
     let count = 0
     const counting = this.#read(group, { timeoutMs: REPLAY_CHECK_MS }).then(({ commits }) => {

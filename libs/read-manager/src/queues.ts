@@ -12,6 +12,7 @@ import {
 import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
+import { checkNotRetired } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 
@@ -30,6 +31,12 @@ interface Creation extends CreateQueueRequest {
   readonly host: string | undefined
   /** The author, for the audit trail. */
   readonly by: string
+}
+
+interface Current {
+  readonly exists: boolean
+  readonly group: ConsumerInfo | undefined
+  readonly predecessor: ConsumerInfo | undefined
 }
 
 /** The plan for one of a queue's topics. */
@@ -55,7 +62,7 @@ export class Queues {
   /** @param authorize throws if the caller may not do this in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (topic: TopicName, current: { exists: boolean; group: ConsumerInfo | undefined }) => void,
+    authorize: (topic: TopicName, current: Current) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
     const { topics, groupName, start, ifMissing } = creation
@@ -66,6 +73,7 @@ export class Queues {
         authorize(topic, {
           exists: state.topic(topic) !== undefined,
           group: state.consumerOfGroup(topic, groupName),
+          predecessor: start?.kind === 'group' ? state.consumerOfGroup(topic, start.groupName) : undefined,
         })
       const members = topics.map((topic) => this.#plan(creation, topic))
       const warnings = await this.#share(creation, members)
@@ -136,13 +144,14 @@ export class Queues {
       checkJoin(known, registration)
       return { registration, lacks: 'nothing' }
     }
-    newLeaseTerms(topic, settings)
     if (start?.kind === 'group')
       return {
         registration,
         lacks: 'group',
         predecessor: takeovers.predecessor(registration, start.groupName),
       }
+    newLeaseTerms(topic, settings)
+    if (start === undefined) checkNotRetired(metadata.state, registration)
     if (metadata.state.topic(topic) !== undefined) return { registration, lacks: 'group' }
     if (start?.kind === 'kafka') throw topicNotFound(topic, 'topic_name')
     return { registration, lacks: 'topic' }
@@ -197,13 +206,14 @@ export class Queues {
     const { registration, predecessor } = member
     const { start, host } = registration
     const kafka = start?.kind === 'kafka' ? await namesakes.startOf(registration) : undefined
+    const warnings = start === undefined ? await namesakes.checkImplicitStart(registration) : kafka?.warnings
     const resolved = {
       ...(kafka && { kafkaTargets: kafka.targets }),
-      ...(predecessor && { predecessorId: predecessor.id }),
+      ...(predecessor && { predecessor }),
     }
     member.preparedId = (await offsets.register(registration, host, resolved)).consumerId
     if (predecessor !== undefined) await takeovers.copy(predecessor, member.preparedId)
-    return start === undefined ? namesakes.replayWarnings(registration) : (kafka?.warnings ?? [])
+    return warnings ?? []
   }
 
   #commandOf(

@@ -17,6 +17,7 @@ import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import type { ConsumerGroups } from './consumer-groups.js'
 import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
+import type { GroupDeletion } from './group-deletion.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { KafkaGroupChanges } from './kafka-group-changes.js'
@@ -37,6 +38,7 @@ export interface RouteParts {
   readonly consumeService: ConsumeService
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
+  readonly deletion: GroupDeletion
   readonly queues: Queues
   readonly keyBacklogs: KeyBacklogs
   readonly kafkaGroups: KafkaGroups
@@ -92,7 +94,7 @@ function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory, clusterId, lineage }: RouteParts,
+  { consumeService, offsets, groups, deletion, directory, clusterId, lineage }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -122,8 +124,9 @@ function addConsumeRoutes(
     }
   })
 
-  serve(app, API.deregisterConsumer, async ({ consumerId, topic, discardsJobs }) => {
-    const left = await groups.delete({ consumerId, topic, discardsJobs })
+  serve(app, API.deregisterConsumer, async (request) => {
+    const { consumerId, topic } = request
+    const left = await deletion.delete(request)
     return {
       consumer_id: consumerId,
       topic,
@@ -215,11 +218,17 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
   serve(app, API.createQueue, async (request, http) => {
     const caller = keyHolderOf(http)
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
-    const { groups: created, warnings } = await queues.create(creation, (topic, { exists, group }) => {
-      const isUnchanged = request.ifMissing && group !== undefined
-      checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
-      if (!exists) checkScope('admin', topic, caller)
-    })
+    const { groups: created, warnings } = await queues.create(
+      creation,
+      (topic, { exists, group, predecessor }) => {
+        const isUnchanged = request.ifMissing && group !== undefined
+        checkGroupChange(group ?? { topic }, isUnchanged ? {} : request.settings, caller)
+        // A replacement can inherit its dead-letter topic.
+        if (group === undefined && predecessor !== undefined)
+          checkGroupChange(predecessor, request.settings, caller)
+        if (!exists) checkScope('admin', topic, caller)
+      },
+    )
     return {
       group: request.groupName,
       topics: created.map((consumer) => consumerView(consumer, groups)),

@@ -103,25 +103,27 @@ describe('a new group with start: kafka', () => {
 })
 
 describe('a new group without a start position', () => {
-  test('gets a warning if it replays what the Kafka group has consumed', async () => {
-    // On a busy machine, the check may time out.
-    await eventually(async () =>
-      expect(await join({ start: undefined, group: `g${groups().length}` })).toMatchObject({
-        warnings: [{ code: 'KAFKA_GROUP_REPLAY', message: expect.stringContaining('2 messages of A') }],
-      }),
-    )
-    expect(await join({ start: undefined, group: 'g0' })).not.toHaveProperty('warnings')
-    expect(await join({ start: 'earliest' })).not.toHaveProperty('warnings')
+  test.each([
+    ['the Kafka group has offsets in the topic', () => commit(2), 'START_REQUIRED'],
+    ['the coordinator fails', () => script(RpcMethod.KAFKA_GROUPS, fail), 'INTERNAL'],
+  ])('is not created if %s', async (_name, prepare, code) => {
+    prepare()
+    expect(await join({ start: undefined })).toMatchObject({ code })
+    const queue = await running.request('POST', '/queue/create', { topic: 'A', group: 'g' })
+    expect(queue.body).toMatchObject({ code })
+    expect(groups()).toEqual([])
+  })
+
+  test('joins the group that an explicit start has created', async () => {
+    const { consumer_id } = await join({ start: 'earliest' })
+    expect(await join({ start: undefined })).toMatchObject({ consumer_id })
   })
 
   test.each([
-    ['the Kafka group has consumed nothing', () => commit(0)],
-    ['the coordinator fails', () => script(RpcMethod.KAFKA_GROUPS, fail)],
-    ['the coordinator is silent', () => script(RpcMethod.KAFKA_GROUPS, () => new Promise(() => undefined))],
-  ])('starts without a warning if %s', async (_name, prepare) => {
+    ['there is no Kafka group', deleteKafkaGroup],
+    ['the Kafka group has no offset in the topic', () => commit(-1)],
+  ])('starts at the oldest message if %s', async (_name, prepare) => {
     prepare()
-    const joined = await join({ start: undefined })
-    expect(joined).not.toHaveProperty('warnings')
-    expect(await received(joined)).toEqual(['a', 'b', 'c', 'x'])
+    expect(await received(await join({ start: undefined }))).toEqual(['a', 'b', 'c', 'x'])
   })
 })

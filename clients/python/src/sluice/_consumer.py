@@ -92,7 +92,13 @@ class Consumer:
             if error.code in ("TOPIC_NOT_FOUND", "FORBIDDEN"):
                 return {}
             raise
-        path = f"/groups/{self.settings.group}"
+        start = self.settings.group_fields.get("start")
+        own = self._settings_of(self.settings.group, interrupt)
+        # A new group inherits the order of the group that it replaces.
+        return self._settings_of(start["group"], interrupt) if not own and isinstance(start, Mapping) else own
+
+    def _settings_of(self, name: str, interrupt: Interrupt) -> Mapping[str, Any]:
+        path = f"/groups/{name}"
         try:
             group = self.requests.send("GET", path, timeout=_GROUP_LOOKUP_SECONDS, interrupt=interrupt)
         except SluiceError:

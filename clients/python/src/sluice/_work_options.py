@@ -43,9 +43,10 @@ class WorkOptions(TypedDict, total=False):
     #: Shown in the status of a job. Default: the host name and process id.
     worker_name: str | None
 
-    #: The position of a new group. `{"group": name}` takes over that group's unfinished jobs.
+    #: The position of a new group. `{"group": name}` takes over that group's unfinished jobs, and
+    #: inherits its settings. The name of a replaced, a forcibly deleted or a Kafka group has no default.
     start: Literal["earliest", "latest", "kafka"] | datetime | GroupStart | None
-    #: Cannot change once the group exists.
+    #: Cannot change once the group exists. With `start={"group": name}`, `None` drops that group's filter.
     filter: Filter | None
     #: Cannot change once the group exists. Default `any`.
     order: Literal["any", "key", "time", "fair"] | None
@@ -120,6 +121,8 @@ def check_work_options(topic: object, options: WorkOptions, batch_size: int | No
     own.setdefault("worker_name", f"{socket.gethostname()[:53]}-{os.getpid()}")
     durations = {*_DURATIONS, *RETRY_DURATIONS}
     fields = {f"{name}_ms" if name in durations else name: value for name, value in given.items()}
+    if isinstance(fields.get("start"), Mapping) and "filter" in options:
+        fields.setdefault("filter", None)
     return WorkerSettings(checks.resource_name(topic, "topic"), fields, batch_size, **own)
 
 

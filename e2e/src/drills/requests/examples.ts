@@ -32,6 +32,7 @@ export async function sendExamples(
   const replaced: Readonly<Record<string, Fields>> = {
     createTopic: { partitions: 1 },
     acknowledge: { partition: undefined, offset: undefined },
+    deregisterConsumer: { force: true },
     addBroker: { port: unreachablePort },
     rebalance: { dry_run: false },
     setMaintenance: { enabled: false },

@@ -76,9 +76,15 @@ const setDefaultLimit = () =>
 const wipe = (suffixes = SUFFIXES) =>
   Promise.all(suffixes.map((one) => sluice.request('DELETE', `/topics/mail${one}`)))
 
-async function deleteGroup(): Promise<void> {
+/** Without `force`, it waits until the closed workers no longer count as active. */
+async function deleteGroup({ force = false } = {}): Promise<void> {
+  if (!force) await delay(15_000)
   const { consumer_id } = await sluice.request('GET', '/topics/mail/groups/workers')
-  await sluice.request('POST', '/consumer/deregister', { consumer_id, topic_name: 'mail' })
+  await sluice.request('POST', '/consumer/deregister', {
+    consumer_id,
+    topic_name: 'mail',
+    ...(force ? { force } : { inactive_ms: 10_000 }),
+  })
 }
 
 describe('with a key that lacks admin', () => {
@@ -388,8 +394,9 @@ describe('with a key that lacks admin', () => {
       recordWarnings()
       if (creator === 'backend') await application().queue().waitUntilReady()
       await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
-      await (await applicationWith('publish:mail*', 'consume:mail*')).worker().waitUntilReady()
+      const app = await applicationWith('publish:mail*', 'consume:mail*')
       await deleteGroup()
+      app.worker()
       await delay(NOTICE_MS)
       await sluice.queue('mail', { group: 'audit' }).create({ retentionAckedMs: 60_000 })
       expect(await groupSettings()).toMatchObject({ retention_acked_ms: 30 * DAY })
@@ -547,30 +554,25 @@ test('a native queue keeps its settings when a key without admin creates its eve
   expect((await settings())[0]).toEqual({ retention_ms: 60_000 })
 })
 
-test.each(['running worker', 'new process'])(
-  'a deleted group keeps its period when a %s creates it again',
-  async (who) => {
-    await start()
-    const first = application().worker()
-    await first.waitUntilReady()
-    if (who === 'new process') await first.close()
-    await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
-    await deleteGroup()
-    if (who === 'new process') application().worker()
-    await delay(NOTICE_MS)
-    expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
-    expect((await settings())[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
-  },
-)
+test('a deleted group keeps its period when a new process creates it again', async () => {
+  await start()
+  await application().queue().waitUntilReady()
+  await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
+  await deleteGroup()
+  application().worker()
+  await delay(NOTICE_MS)
+  expect(await groupSettings()).toMatchObject({ deliveries_max: 1 })
+  expect((await settings())[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
+})
 
 test('a repair keeps the period of a deleted group that a key without admin has replaced', async () => {
   await start()
   recordWarnings()
   const app = await applicationWith('publish:mail*', 'consume:mail*')
   await app.queue().add('send', 'first')
-  await app.worker().waitUntilReady()
   await sluice.queue('mail').create({ retentionAckedMs: 30 * DAY })
   await deleteGroup()
+  app.worker()
   await delay(NOTICE_MS)
   await application().queue().waitUntilReady()
   expect((await settings())[0]).toMatchObject({ retention_acked_ms: 30 * DAY })
@@ -593,6 +595,23 @@ test('a process that now only adds jobs leaves a deleted group deleted', async (
   await delay(NOTICE_MS)
   await queue.add('send', 'after')
   await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+})
+
+test('a group that was deleted by force stays deleted until it is given a start, and runs no job again', async () => {
+  await start()
+  const app = application()
+  app.worker()
+  await app.queue().add('send', 'before')
+  await eventually(() => expect(app.ran).toEqual(['before']))
+  await deleteGroup({ force: true })
+  await delay(NOTICE_MS)
+  await application().queue().add('send', 'while deleted')
+  await expect(groupSettings()).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
+  expect(app.errors).toContainEqual(expect.objectContaining({ code: 'START_REQUIRED' }))
+  expect(app.errors.length).toBeLessThan(50)
+  await sluice.queue('mail').create({ from: 'latest' })
+  await app.queue().add('send', 'after')
+  await eventually(() => expect(app.ran).toEqual(['before', 'after']), 60_000)
 })
 
 test('a queue without a logs topic works at the partition limit', async () => {
@@ -621,7 +640,6 @@ test.each([
   { what: 'the main topic', remove: () => wipe(['']) },
   { what: 'the notes', remove: () => wipe(['.bullmq-notes']) },
   { what: 'the events', remove: () => wipe(['.bullmq-events']) },
-  { what: 'the group', remove: deleteGroup },
 ])('an application continues after the deletion of $what', async ({ remove }) => {
   await start()
   await setDefaultLimit()
@@ -636,7 +654,6 @@ test.each([
   await remove()
   await queue.add('send', 'after')
   await delay(NOTICE_MS)
-  // A new group also runs the jobs that the topic still has.
   expect(app.ran.filter((data) => data === 'after')).toEqual(['after'])
   expect(app.completed.at(-1)).toBe('after')
   expect(await settings()).toEqual(COMPLETE)

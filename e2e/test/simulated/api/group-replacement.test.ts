@@ -26,7 +26,7 @@ beforeAll(async () => {
 
 const join = (topic: string, settings?: object) => joinGroup(sluice, topic, settings)
 const replace = (topic: string, group: string, type?: unknown, from = 'workers') =>
-  join(topic, { group, start: { group: from }, ...(type !== undefined && { filter: { headers: { type } } }) })
+  join(topic, { group, start: { group: from }, filter: type === undefined ? null : { headers: { type } } })
 /** A value's first letter is its type. */
 const publish = (topic: string, value: string, options = {}) =>
   sluice.publish(topic, value, { headers: { type: value[0]! }, ...options })
@@ -103,6 +103,8 @@ test('a narrower filter reports the jobs that it leaves behind, and only an expl
   expect(await run('group', 'describe', 'workers')).toContain(
     `${topic}: Replaced by a. Left behind: 1 delayed, 2 waiting`,
   )
+  // A dead group is kept for the duration of its leases.
+  await delay(30_000)
   expect(await run('client', 'prune', '--include-groups', '--dry-run', '--topic', topic)).toMatch(
     /^Group a would.*\nclients/,
   )
@@ -169,7 +171,7 @@ test('a job is unknown once a successor has cleared its cancellation and skipped
   await expect(sluice.job(job).cancel()).rejects.toMatchObject({ code: 'JOB_UNKNOWN' })
   const third = await replace('cleared', 'third', undefined, 'second')
   expect(await stateOf(job)).toBe('unknown')
-  await second.send('deregister')
+  await second.send('deregister', { force: true })
   expect(await stateOf(job)).toBe('unknown')
   expect(await sluice.countJobs('cleared')).toMatchObject({ cancelled: { count: 0 } })
   await third.send('seek', { to: 'earliest' })
@@ -181,7 +183,7 @@ test('a failed job stays retriable through 18 replacements', async () => {
   let last = old
   for (let n = 1; n <= 18; n++) {
     const next = await replace('long-chain', `g${n}`, undefined, String(last.response['group']))
-    await last.send('deregister')
+    await last.send('deregister', { force: true })
     last = next
   }
   await delay(SETTLED_MS)
@@ -218,7 +220,7 @@ test.each(['kept', 'deleted'])(
     for (const job of early) expect(await sluice.job(job).cancel()).toMatchObject({ state: 'cancelled' })
     await expect(replace(topic, 'b', ['a', 'b'])).rejects.toThrow('do not overlap')
     const b = await replace(topic, 'b', { not: 'a' })
-    if (fate === 'deleted') await old.send('deregister')
+    if (fate === 'deleted') await old.send('deregister', { force: true })
     await delay(SETTLED_MS)
 
     const listed = async (group: string) =>
@@ -260,12 +262,12 @@ test('after a narrower group is deleted, the rest stays protected, and a rerun i
   const topic = 'orphaned'
   await publish(topic, 'b1')
   const old = await join(topic)
-  await (await replace(topic, 'a', 'a')).send('deregister')
+  await (await replace(topic, 'a', 'a')).send('deregister', { force: true })
   await expect(old.send('deregister')).rejects.toThrow('1 waiting')
   expect(await sluice.countJobs(topic)).toMatchObject({ waiting: { count: 1 } })
   const again = await replace(topic, 'a', 'a')
   expect(again.response).toMatchObject({ warnings: [{ code: 'JOBS_RERUN' }, { code: 'JOBS_LEFT_BEHIND' }] })
-  await again.send('deregister')
+  await again.send('deregister', { force: true })
   expect(await run('group', 'delete', 'workers', '--topic', topic, '--discard-jobs')).toContain('1 waiting')
 })
 
@@ -275,7 +277,7 @@ test('the parts of a split cannot be widened to overlap, even at the same time',
   const old = await join(topic)
   const a = await replace(topic, 'a', 'a')
   await replace(topic, 'b', 'b')
-  await old.send('deregister')
+  await old.send('deregister', { force: true })
   await expect(replace(topic, 'all', undefined, 'a')).rejects.toThrow('would also run jobs of b')
   expect(await ranBy(a)).toEqual(['a1'])
   const results = await Promise.allSettled(
@@ -317,7 +319,7 @@ test('a deletion in several topics that fails half way reports each', async () =
   expect(await runSluice(['group', 'delete', 'shared', '--all-topics'], cluster)).toEqual({
     code: 1,
     output: expect.stringMatching(
-      /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/,
+      /^Group shared is deleted in first.\nsecond: Failed: .*\nthird: Not attempted/m,
     ),
   })
 })

@@ -147,7 +147,7 @@ test('through two replacements, lists agree with statuses, a failure can be retr
   await third.send('seek', { partition: `${topic}.1`, offset: 0 })
   const replayed = values.map((value) => (/cancelled|tried|ahead/.test(value) ? cancelled : 'waiting'))
   await expectStates(replayed, ['workers'])
-  await Promise.all([old.send('deregister'), fair.send('deregister')])
+  await Promise.all([old.send('deregister', { force: true }), fair.send('deregister', { force: true })])
   await expectStates(replayed, ['workers', 'third'])
   expect(await jobOf('tried').status()).toEqual(tried)
   expect((await third.drain()).flat()).toEqual(values.filter((_, i) => replayed[i] === 'waiting'))
@@ -168,7 +168,7 @@ test('the new group has every failure and cancellation when it appears, also mor
   await sluice.cancelJobs(topic, { key: 'gone' })
   const next = await eventually(() => join(topic, FROM_WORKERS), WAIT_MS)
   expect(await sluice.retryJobs(topic, { key: 'failing' })).toMatchObject({ retried: 1 })
-  await old.send('deregister')
+  await old.send('deregister', { force: true })
   await next.send('seek', { partition: `${topic}.1`, offset: 0 })
   expect((await next.drain()).flat()).toEqual(['failing', 'kept', 'kept'])
 })
@@ -261,7 +261,7 @@ test('a worker waits for the running jobs, takes over the unique keys, and resta
     'Group new has already taken over',
   )
 
-  await (await join(topic)).send('deregister')
+  await (await join(topic)).send('deregister', { force: true })
   const last = await unique('b')
   expect([last.duplicate, (await unique('b')).duplicate]).toEqual([undefined, true])
   const { output } = await runSluice(

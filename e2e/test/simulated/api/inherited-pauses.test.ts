@@ -32,7 +32,7 @@ async function addSms(): Promise<readonly string[]> {
 
 async function deleteGroup(topic: string): Promise<void> {
   const { consumer_id } = await sluice.request('GET', `/topics/${topic}/groups/workers`)
-  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id })
+  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id, force: true })
 }
 
 test("a worker's new topic starts paused with a warning, and runs once its source is resumed", async () => {

@@ -103,7 +103,7 @@ test('a paused group keeps its jobs until it is deleted, whatever the others hav
   await publish()
   await member.drain()
   expect([await stored(), await holders()]).toEqual(['abcdef', ['group billing']])
-  await paused.send('deregister')
+  await paused.send('deregister', { force: true })
   expect([await stored(), await holders()]).toEqual(['', []])
 })
 

@@ -140,7 +140,7 @@ test('result() fails if the group is deleted during the wait', async () => {
   const [{ ack_id }] = messages as [{ ack_id: string }]
   await send('extend', { ack_ids: [ack_id], progress: { [ack_id]: 1 } })
   // The timeout ends before the client's long poll does.
-  const result = job.result({ timeoutMs: 19_000, onProgress: () => void send('deregister') })
+  const result = job.result({ timeoutMs: 19_000, onProgress: () => void send('deregister', { force: true }) })
   await expect(result).rejects.toMatchObject({ code: 'GROUP_NOT_FOUND' })
 })
 

@@ -177,7 +177,11 @@ test('the discard of a dead letter fails if its job was redelivered first', asyn
 
 test("a deleted group's dead letter is either discarded or republished", async () => {
   const { member } = await finish(150)
-  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  await sluice.request('POST', '/consumer/deregister', {
+    topic,
+    consumer_id: member.consumer_id,
+    force: true,
+  })
   const redriving = redrive({ to: 'topic', rate: 50 })
   while ((await sluice.listOffsets(topic))[0]!.end === 150) await delay(1)
   const discards = await Promise.allSettled(
@@ -199,7 +203,11 @@ test("a redrive that skips a deleted group's dead letters does not bring back th
   const [last, ...rest] = (await other.take()).toReversed()
   await other.settle('ack', rest)
   await other.settle('nack', [last!])
-  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  await sluice.request('POST', '/consumer/deregister', {
+    topic,
+    consumer_id: member.consumer_id,
+    force: true,
+  })
   const discards = Promise.allSettled(
     Array.from({ length: 90 }, (_, offset) =>
       delay(2 * offset).then(() => sluice.request('POST', `/topics/${topic}.dead/discard`, { offset })),
@@ -222,7 +230,11 @@ test("a claim outlasts its job's group, but not its topic", async () => {
   ])
   while ((await sluice.listOffsets(topic))[0]!.end === 20) await delay(1)
   stalled!.pause()
-  await operator.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  await operator.request('POST', '/consumer/deregister', {
+    topic,
+    consumer_id: member.consumer_id,
+    force: true,
+  })
   const [first] = await Promise.allSettled([discard()])
   await sluice.request('DELETE', `/topics/${topic}`)
   const [second] = await Promise.allSettled([discard()])
@@ -242,7 +254,11 @@ test('a dead letter that a failed redrive may have republished keeps its claim w
   const [last, ...rest] = (await other.take()).toReversed()
   await other.settle('ack', rest)
   await other.settle('nack', [last!])
-  await sluice.request('POST', '/consumer/deregister', { topic, consumer_id: member.consumer_id })
+  await sluice.request('POST', '/consumer/deregister', {
+    topic,
+    consumer_id: member.consumer_id,
+    force: true,
+  })
   await brokers.metadata.refresh()
   const { groupId } = brokers.metadata.state.partitionsOf(`${topic}.dead`)[0]!
   await brokers.metadata.propose(
@@ -282,7 +298,7 @@ test('a discard holds in the group that takes over, also if it reaches the old g
   await sluice.job(ids[0]!).discard()
   const heir = await joinGroup(sluice, topic, { group: 'new', start: { group: 'workers' } })
   expect(await resolve(member.consumer_id, 'discard', 1)).toBe('done')
-  await member.send('deregister')
+  await member.send('deregister', { force: true })
   const results = []
   for (const offset of [0, 1, 2]) results.push(await resolve(heir.consumer_id, 'redrive', offset))
   expect([results, await heir.drain()]).toEqual([['discarded', 'discarded', 'done'], [['2']]])

@@ -138,7 +138,7 @@ test('no redrive brings a deleted key back into a compacted topic', async () => 
     code: 'INVALID_REQUEST',
     message: expect.stringContaining('compacted'),
   })
-  await group.post('deregister')
+  await group.post('deregister', { force: true })
   expect(await redrive('state.dead')).toMatchObject({ code: 'INVALID_REQUEST' })
   expect([await textsOf('state'), await textsOf('state.dead')]).toEqual([
     ['old address', ''],
@@ -164,7 +164,7 @@ test('a dead letter whose original was deleted is republished only when no other
     message: expect.stringContaining('its original message was deleted'),
   })
   expect(await mail.drain()).toEqual(['b'])
-  await other.post('deregister')
+  await other.post('deregister', { force: true })
   expect(await redrive('short.dead')).toMatchObject({ moved: 1, republished: 1, left: 0 })
   expect(await mail.drain()).toEqual(['a'])
 })
@@ -462,7 +462,7 @@ test("a redrive for a replaced group's name selects the failures of its predeces
   const second = await join('names', 'second', { start: { group: 'first' } })
   const third = await join('names', 'third', { start: { group: 'second' } })
   await third.fail()
-  await second.post('deregister')
+  await second.post('deregister', { force: true })
   expect(await redrive('names.dead', { group: 'second' })).toMatchObject({ moved: 2, left: 1 })
   expect(await redrive('names.dead', { group: 'second' })).toMatchObject({ moved: 0, left: 1 })
   expect(await third.drain()).toEqual(['a', 'b'])

@@ -148,7 +148,7 @@ class Sequence {
   async #deregister(group: string): Promise<void> {
     this.#note(`delete ${group}`, {})
     const { consumer_id } = await sluice.request('GET', `/topics/${this.#topic}/groups/${group}`)
-    await sluice.request('POST', '/consumer/deregister', { topic: this.#topic, consumer_id })
+    await sluice.request('POST', '/consumer/deregister', { topic: this.#topic, consumer_id, force: true })
   }
 
   async #toggleManualGroup(): Promise<void> {

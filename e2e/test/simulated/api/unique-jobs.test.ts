@@ -42,7 +42,10 @@ test.each<[string, (group: Awaited<ReturnType<typeof join>>) => Promise<unknown>
       await eventually(async () => expect(await stateOf({ topic, dedupKey: 'k' })).toBe('failed'), WAIT_MS)
     },
   ],
-  ["the group's deletion", ({ topic, send }) => send('deregister').then(() => join(topic))],
+  [
+    "the group's deletion",
+    ({ topic, send }) => send('deregister', { force: true }).then(() => join(topic, { start: 'earliest' })),
+  ],
 ])('a unique key is free after %s', async (_name, finish) => {
   const topic = `free-${++topicCount}`
   await sluice.publish(topic, '', { ...UNIQUE, dedupGroup: 'workers' })
@@ -62,7 +65,7 @@ test('without a named group, a key waits for workers if that group exists, and o
   await b.settle('ack')
   expect(await publish()).toBe(1)
   await a.settle('ack')
-  await b.send('deregister')
+  await b.send('deregister', { force: true })
   await eventually(async () => expect(await publish()).toBe(2), WAIT_MS)
   const workers = await join('unnamed', { start: 'latest' })
   await eventually(async () => expect(await publish()).toBe(3), WAIT_MS)

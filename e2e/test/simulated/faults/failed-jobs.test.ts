@@ -172,7 +172,7 @@ test('a group that takes over lists and retries the failed jobs, whose messages 
   const heir = await join('heir', { group: 'new', start: { group: 'workers' } })
   expect(await sluice.job(ids[1]!).retry()).toMatchObject({ retried: true })
   await becomes(() => failedIn('heir', 'new'), [ids[0]])
-  await old.send('deregister')
+  await old.send('deregister', { force: true })
   expect(await heir.drain()).toEqual(['b', 'c'])
   await becomes(() => peek('heir'), ['a'])
   expect(await sluice.job(ids[0]!).retry()).toMatchObject({ retried: true })

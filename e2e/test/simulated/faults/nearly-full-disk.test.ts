@@ -106,7 +106,7 @@ describe.each([1, 3])('with %i nearly full disks', (brokers) => {
     await group.send('pause')
     await workers.send('seek', { to: 'latest' })
     expect(await sluice.countJobs('mails', { group: 'workers' })).toMatchObject({ waiting: { count: 0 } })
-    await group.send('deregister')
+    await group.send('deregister', { force: true })
     await sluice.alterTopic('mails', { retentionMs: 1000 })
     await sluice.request('DELETE', '/topics/mails')
     await expect(sluice.describeTopic('mails')).rejects.toMatchObject({ code: 'TOPIC_NOT_FOUND' })

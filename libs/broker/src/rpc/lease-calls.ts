@@ -98,6 +98,11 @@ export const LEASE_HANDLERS = handlers({
     (request.isLeased ? leasesOf : fetchesOf)(parts, raftGroupId).isEmpty(request),
   LEASE_COUNTS: (parts, { raftGroupId, request }) => leasesOf(parts, raftGroupId).counts(request),
 
+  async HAS_RUNNING_JOBS(parts, { raftGroupId, request: consumerId }) {
+    const leases = await confirmedLeases(leaderOf(parts, raftGroupId), consumerId)
+    return leases.countInFlight() > 0 || leases.hasLiveRevoked
+  },
+
   ARRIVALS(parts, { raftGroupId, request }) {
     const terms = parts.metadata.state.consumer(request.consumerId)?.leases
     return reading(() =>

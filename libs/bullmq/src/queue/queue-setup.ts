@@ -204,7 +204,11 @@ export class QueueSetup {
     const { notes, events, logs } = this.#sides
     const lacksLogs = this.#lacks(logs)
     await Promise.all([this.#main, notes, events].map(create))
-    if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
+    // A group that was replaced or deleted by force stays deleted. Jobs can still be added, and each worker emits the error.
+    if (this.#lacksGroup)
+      await this.#createGroup().catch((error: unknown) =>
+        codeOf(error) === 'START_REQUIRED' ? rejections.push(error) : tolerate(error),
+      )
     await this.#main.inspect()
     // If nothing has set how long the topic keeps acknowledged messages, that becomes one day. A worker without `admin`
     // cannot set it when it creates the group.

@@ -76,9 +76,10 @@ export interface GroupOptions {
   readonly expiredRetentionMs?: number | undefined
   /**
    * Delivers only the messages whose headers and key match, such as `{ headers: { type: 'order.paid' } }`. The filter
-   * of a group cannot change. Default: all messages.
+   * of a group cannot change. Default: all messages. A group that starts `from` another inherits its filter, unless this
+   * is `null`.
    */
-  readonly filter?: MessageFilter | undefined
+  readonly filter?: MessageFilter | null | undefined
 }
 
 /** The options that `subscribe()`, `work()` and `workBatch()` have in common. */
@@ -89,7 +90,8 @@ export interface ConsumerOptions extends GroupOptions {
    * The start position of a new consumer: `earliest` (default), `latest`, or a time, as a `Date` or in milliseconds
    * since the epoch. Without a group it may also be `{ offset }`, which applies to each partition. With `kafka`, a new
    * group continues at the committed offsets of the Kafka group with its name. With `{ group }`, a new group pauses that
-   * group, waits for its running jobs, and takes over its unfinished ones.
+   * group, waits for its running jobs, takes over its unfinished ones, and inherits its settings. The name of a replaced,
+   * a forcibly deleted or a Kafka group has no default, and fails with `START_REQUIRED`.
    */
   readonly from?:
     | 'earliest'

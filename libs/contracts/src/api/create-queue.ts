@@ -4,8 +4,14 @@ import { validated } from '../definition/request.js'
 import { List, Strict, Success } from '../definition/response.js'
 import { BOOLEAN } from '../definition/value-types.js'
 import { invalidField } from '../request-fields.js'
-import { type RegisterConsumerRequest, START, START_WARNINGS } from './register-consumer.js'
-import { groupSettingFields, settingsChangeOf } from './shared/consumer-settings.js'
+import {
+  type RegisterConsumerRequest,
+  START,
+  START_WARNINGS,
+  startAndSettingsOf,
+  successorFields,
+} from './register-consumer.js'
+import { groupSettingFields } from './shared/consumer-settings.js'
 import { groupInTopic, GroupName } from './shared/group.js'
 import { EXAMPLE_QUEUE, queueFields, queueOf, type QueueRequest } from './shared/queue.js'
 import { type PurposeRequest, TOPIC_PURPOSE } from './shared/topic.js'
@@ -34,6 +40,7 @@ export const createQueue = defineOperation({
           'Where the group starts in a topic that lacks it, as in `POST /consumer/register`.',
         ),
         ...groupSettingFields,
+        ...successorFields,
         if_missing: withDefault(
           BOOLEAN,
           false,
@@ -46,7 +53,7 @@ export const createQueue = defineOperation({
       const { start, group, if_missing: ifMissing, topic_purpose: topicPurpose } = values
       if (start?.kind === 'group' && start.groupName === group)
         throw invalidField('start', `must name another group than ${group}`)
-      return { ...queueOf(values), start, settings: settingsChangeOf(values), ifMissing, topicPurpose }
+      return { ...queueOf(values), ...startAndSettingsOf(start, values), ifMissing, topicPurpose }
     },
   ),
   response: Success({
@@ -63,6 +70,7 @@ export const createQueue = defineOperation({
     'GROUP_MISMATCH',
     'GROUP_NOT_FOUND',
     'GROUP_NOT_EMPTY',
+    'START_REQUIRED',
     'OFFSET_OUT_OF_RANGE',
     'GROUP_LIMIT',
     'JOB_LIMIT',

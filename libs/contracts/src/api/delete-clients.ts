@@ -32,7 +32,7 @@ export const deleteClients = defineOperation({
         include_groups: withDefault(
           BOOLEAN,
           false,
-          'Also deletes dead consumer groups, except those in which a replacement with a narrower filter may have left jobs behind.',
+          'Also deletes dead consumer groups, except those whose leases may still run, and those in which a replacement with a narrower filter may have left jobs behind.',
         ),
         dry_run: withDefault(BOOLEAN, false, 'Counts all matching clients, and deletes nothing.'),
       },

@@ -1,6 +1,11 @@
-import { BrokerError, type GroupSettingsChange, type TopicName as Topic } from '@sluice/domain'
+import {
+  BrokerError,
+  GROUP_SETTINGS,
+  type GroupSettingsChange,
+  type TopicName as Topic,
+} from '@sluice/domain'
 import Type from 'typebox'
-import { optional, withDefault } from '../definition/fields.js'
+import { type Fields, optional, resettable, type ValuesOf, withDefault } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import {
@@ -23,6 +28,7 @@ import {
 import { type ConsumerStart, position } from './shared/consumer.js'
 import { GroupName, LeftBehind } from './shared/group.js'
 import { ephemeralField } from './shared/health.js'
+import { FILTER } from './shared/message-filter.js'
 import { OTHER_TOPICS } from './shared/queue.js'
 import { topicNameField, type TopicRequest } from './shared/topic.js'
 import { Warnings } from './shared/warnings.js'
@@ -30,6 +36,8 @@ import { Warnings } from './shared/warnings.js'
 interface GroupStart {
   readonly kind: 'group'
   readonly groupName: string
+  /** The new group does not inherit the old group's filter. */
+  readonly dropsFilter?: true
 }
 
 const POSITION = position(['earliest', 'latest', 'kafka'])
@@ -53,8 +61,28 @@ export const START: ValueType<NonNullable<RegisterConsumerRequest['start']>> = {
   },
 }
 
+/** The fields of a request that can replace a group, in which the filter may be `null`. */
+export const successorFields: Fields = {
+  filter: resettable(
+    FILTER,
+    `${GROUP_SETTINGS.filter.request} With a \`start\` from another group, \`null\` drops that group's filter.`,
+  ),
+}
+
+/** Reads a request with `successorFields`. Without a start from another group, a filter of `null` counts as absent. */
+export function startAndSettingsOf(
+  start: RegisterConsumerRequest['start'],
+  values: ValuesOf<Fields>,
+): Pick<RegisterConsumerRequest, 'start' | 'settings'> {
+  if (values['filter'] !== null) return { start, settings: settingsChangeOf(values) }
+  return {
+    start: start?.kind === 'group' ? { ...start, dropsFilter: true } : start,
+    settings: settingsChangeOf({ ...values, filter: undefined }),
+  }
+}
+
 export const START_WARNINGS =
-  '`KAFKA_GROUP_REPLAY`: the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs. `PAUSE_INHERITED`: the group is paused because it is paused in other topics of the request.'
+  '`KAFKA_GROUP_REPLAY`: below feature level 12, the request had no `start`, and the group replays messages that the Kafka group with its name has consumed. `MESSAGES_SKIPPED`: messages were deleted before that Kafka group consumed them. `JOBS_LEFT_BEHIND`: the group to start from has jobs that no new group matches. `JOBS_RERUN`: a deleted group had already taken over some of the same jobs. `PAUSE_INHERITED`: the group is paused because it is paused in other topics of the request.'
 
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | GroupStart | undefined
@@ -86,7 +114,7 @@ export const registerConsumer = defineOperation({
         ),
         start: optional(
           START,
-          'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group takes over the unfinished jobs of that group, which is paused. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it. Several groups can start from one if their filters do not overlap.',
+          'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group pauses that group, takes over its unfinished jobs, and inherits the settings that the request omits. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it. Several groups can start from one if their filters do not overlap. A new group must have a `start` if its name belongs to a replaced, a forcibly deleted or a Kafka group of the topic.',
         ),
         ack: withDefault(
           choice(['auto', 'manual', 'each']),
@@ -99,10 +127,12 @@ export const registerConsumer = defineOperation({
           "With `group`: the worker's other topics, each of which needs the `consume` scope. A new group starts paused if it is paused in all of those that have it.",
         ),
         ...consumerSettingFields,
+        ...successorFields,
       },
     },
     (values): RegisterConsumerRequest => {
-      const { topic_name, group, start, ack, ephemeral, other_topics: otherTopics } = values
+      const { topic_name, group, ack, ephemeral, other_topics: otherTopics } = values
+      const { start, settings } = startAndSettingsOf(values.start, values)
       if (otherTopics !== undefined && group === undefined)
         throw new BrokerError('INVALID_REQUEST', 'other_topics needs a group', { field: 'other_topics' })
       if (ephemeral && group !== undefined)
@@ -123,7 +153,6 @@ export const registerConsumer = defineOperation({
           `start: only a new group with "ack": "each" can start where group ${start.groupName} is; set group to another name`,
           { field: 'start' },
         )
-      const settings = settingsChangeOf(values)
       if (ack !== 'each') checkSettings(settings, { topic: topic_name.topic })
       return {
         ...topic_name,
@@ -187,6 +216,7 @@ export const registerConsumer = defineOperation({
     'GROUP_MISMATCH',
     'GROUP_NOT_FOUND',
     'GROUP_NOT_EMPTY',
+    'START_REQUIRED',
     'OFFSET_OUT_OF_RANGE',
     'GROUP_LIMIT',
     'JOB_LIMIT',

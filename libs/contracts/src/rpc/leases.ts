@@ -300,6 +300,8 @@ export const LEASE_RPCS = {
   }),
   /** Takes a consumer id. */
   LEASE_COUNTS: partitionRpc({ method: 44, retry: 'query', request: u32, response: leaseCounts }),
+  /** Takes a consumer id. Unlike `LEASE_COUNTS`, it ignores expired leases. */
+  HAS_RUNNING_JOBS: partitionRpc({ method: 685, retry: 'query', request: u32, response: wideBool }),
   /**
    * Lists a consumer's available messages, for merging in timestamp order. With `isRetry`, an earlier attempt, which may
    * still be in flight, loses its leases and receives no more.

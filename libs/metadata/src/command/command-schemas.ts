@@ -256,7 +256,19 @@ export const COMMAND_SCHEMAS = {
   /** Ends that pause, unless the takeover has finished, or was active after `lastSeenAtMax`. */
   'abandon-takeover': command(LEVELS.groupSplits, { id: positive, lastSeenAtMax: natural }),
   'note-member-host': command(LEVELS.clientHosts, { id: positive, host: text }),
-  deregister: command(LEVELS.deregistration, { actor: oneOf(CLIENT_TYPES), id: positive, topic }),
+  deregister: command(
+    LEVELS.deregistration,
+    {
+      actor: oneOf(CLIENT_TYPES),
+      id: positive,
+      topic,
+      /** A client that was active after this time stays, and the result is `isActive`. */
+      lastSeenAtMax: optional(natural),
+      /** Retires the name of a group, whose members may still run. */
+      isForced: trueOrAbsent,
+    },
+    ({ lastSeenAtMax, isForced }) => ifSet(lastSeenAtMax ?? isForced, LEVELS.retiredGroups),
+  ),
   /** Removes those of the clients that are dead and were last active no later than `lastSeenAtMax`. */
   'remove-clients': command(LEVELS.clientExpiry, {
     type: oneOf(CLIENT_TYPES),

@@ -173,6 +173,8 @@ export interface TopicInfo {
   readonly kafkaSettings?: Readonly<Record<string, string>>
   /** Dead-letter topics that the topic's consumers used earlier, and whose dead letters can still be redriven. */
   readonly formerDeadLetterTopics?: readonly TopicName[]
+  /** The names of deleted groups that start again only at an explicit position, oldest first. */
+  readonly retiredGroups?: readonly string[]
   /** The number of seeks in closing partitions, which fences their removal. */
   readonly closingSeekCount?: number
   /** The bases that the tickets of a schedule log can have, oldest first. New messages get the last one. */

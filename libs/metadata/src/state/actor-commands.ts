@@ -8,6 +8,7 @@ import { type InheritedPause, inheritedPauseOf } from './inherited-pauses.js'
 import { type Change, merged, type MetadataOutcome, rejected, topicNotFound } from './outcome.js'
 import type { ChangedConsumer } from './retention/retention-rules.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
+import { reuseName } from './retired-groups.js'
 import type { ClusterTables } from './tables.js'
 import {
   commitTakeover,
@@ -123,12 +124,14 @@ export function deregister(tables: ClusterTables, command: CommandOf<'deregister
   const actor = actors.get(id)
   if (actor === undefined && id < tables.nextIds[kind]) return { result: { removed: false }, changes: {} }
   if (actor?.topic !== topic) return notRegistered(kind, command, actor)
+  if (command.lastSeenAtMax !== undefined && tables.health.get(kind, id)!.lastSeenAt > command.lastSeenAtMax)
+    return { result: { isActive: true }, changes: {} }
   const consumers = kind === 'consumer' ? [tables.consumers.get(id)!] : []
   actors.remove(id)
   tables.health.remove(kind, id)
   return {
     result: { removed: true },
-    changes: { ...recordDeletedGroups(tables, consumers), removed: [{ kind, id }] },
+    changes: { ...recordDeletedGroups(tables, consumers, command), removed: [{ kind, id }] },
   }
 }
 
@@ -167,10 +170,14 @@ export function assignName(
     const named = { ...consumer, groupName, ...pause }
     delete named.isEphemeral
     tables.consumers.put(named)
+    const reused = reuseName(tables, topic, groupName)
     const retained = replaced.map((predecessor) =>
       retentionRulesOf(tables).groupReplaced(tables, predecessor, named),
     )
-    return { result: { consumerId: id }, changes: merged([{ consumers: [named, ...replaced] }, ...retained]) }
+    return {
+      result: { consumerId: id },
+      changes: merged([{ consumers: [named, ...replaced] }, reused, ...retained]),
+    }
   }
   const result = { consumerId: known.id }
   if (consumer === undefined || consumer.groupName !== undefined) return { result, changes: {} }

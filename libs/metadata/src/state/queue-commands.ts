@@ -24,6 +24,7 @@ type Member = Creation['topics'][number]
 
 interface QueueLookups {
   topic(name: string): TopicInfo | undefined
+  consumer(id: number): ConsumerInfo | undefined
   consumerOfGroup(topic: string, groupName: string): ConsumerInfo | undefined
 }
 
@@ -38,10 +39,12 @@ export function topicsToCreate(
   const counts = new Map<string, number>()
   for (const { topic } of topics) if (state.topic(topic) === undefined) counts.set(topic, 1)
   if (change.deadLetterRetentionMs === undefined) return counts
-  for (const { topic } of topics) {
+  for (const { topic, preparedId } of topics) {
     const group = state.consumerOfGroup(topic, groupName)
     if (ifMissing === true && group !== undefined) continue
-    const name = change.deadLetterTopic ?? group?.leases?.deadLetterTopic ?? `${topic}.dead`
+    // A replacement may have inherited its dead-letter topic.
+    const owner = group ?? (preparedId === undefined ? undefined : state.consumer(preparedId))
+    const name = change.deadLetterTopic ?? owner?.leases?.deadLetterTopic ?? `${topic}.dead`
     if (counts.has(name) || state.topic(name) !== undefined) continue
     // The first failure would also give it as many partitions as its source has.
     counts.set(name, Math.min(state.topic(topic)?.partitions.length ?? 1, PARTITIONS_MAX))
@@ -63,6 +66,7 @@ export function createQueue(tables: ClusterTables, command: Creation): MetadataO
   const missing = topicsToCreate(
     {
       topic: (name) => tables.topics.get(name),
+      consumer: (id) => consumers.get(id),
       consumerOfGroup: (topic) => consumers.ofGroup(topic, groupName),
     },
     command,

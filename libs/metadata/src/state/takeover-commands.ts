@@ -3,6 +3,7 @@ import type { CommandOf } from '../command/command.js'
 import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import { type Change, merged, type MetadataOutcome, rejected } from './outcome.js'
 import { retentionRulesOf } from './retention/rules-at-level.js'
+import { retireNames } from './retired-groups.js'
 import type { ClusterTables } from './tables.js'
 import { takeoverConflict } from './takeover-conflicts.js'
 import { sharesAmong, successorsOf } from './takeovers.js'
@@ -96,8 +97,15 @@ export function commitTakeover(
   return [replaced]
 }
 
-/** Records what the successors of deleted groups still need: their dead-letter topics and filters. Their retention ends. */
-export function recordDeletedGroups(tables: ClusterTables, deleted: readonly ConsumerInfo[]): Change {
+/**
+ * Records the retired names of deleted groups, and what their successors still need: their dead-letter topics and filters.
+ * Their retention ends.
+ */
+export function recordDeletedGroups(
+  tables: ClusterTables,
+  deleted: readonly ConsumerInfo[],
+  options?: Pick<CommandOf<'deregister'>, 'isForced'>,
+): Change {
   if (!hadFeature(tables.settings.featureLevel, 'groupSplits')) return {}
   const topics = new Map<string, TopicInfo>()
   const consumers = new Map<number, ConsumerInfo>()
@@ -118,6 +126,7 @@ export function recordDeletedGroups(tables: ClusterTables, deleted: readonly Con
   }
   return merged([
     { topics: [...topics.values()], consumers: [...consumers.values()] },
+    retireNames(tables, deleted, options),
     retentionRulesOf(tables).consumersDeleted(tables, deleted),
   ])
 }

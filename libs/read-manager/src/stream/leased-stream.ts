@@ -18,7 +18,7 @@ export interface LeasedStreamParts {
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
   readonly longPoll: LongPoll
   readonly members: Pick<MemberPartitions, 'readBy'>
-  readonly activity: Pick<ActivityReporter, 'seen'>
+  readonly activity: Pick<ActivityReporter, 'seen' | 'waiting'>
   readonly clock: Clock
   readonly timeoutMs: number
 }

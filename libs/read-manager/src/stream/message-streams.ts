@@ -93,7 +93,7 @@ export class MessageStreams {
     const position = hasId(lastEventId) ? parsePosition(lastEventId) : await this.#acknowledged(consumer)
     return {
       run: (client) =>
-        this.#run(requestId, client, async () => {
+        this.#run({ requestId, consumer }, client, async () => {
           const ready = namedEvent('ready', { consumer_id: consumer.id, topic: consumer.topic })
           await client.write(`${ready.slice(0, -1)}id: ${formatPosition(position)}\n\n`)
           await this.#follow({ identity: request, client, position })
@@ -112,7 +112,7 @@ export class MessageStreams {
     if (member !== undefined) await this.#parts.members.readBy(consumer, member)
     return {
       run: (client) =>
-        this.#run(requestId, client, async () => {
+        this.#run({ requestId, consumer }, client, async () => {
           const ready = { consumer_id: consumer.id, topic: consumer.topic, max_messages: messagesMax }
           await client.write(namedEvent('ready', ready))
           await new LeasedStream(this.#parts, { identity: request, messagesMax, member }, client).run()
@@ -138,7 +138,12 @@ export class MessageStreams {
     return new Map(await Promise.all(positions))
   }
 
-  async #run(requestId: string, client: StreamClient, follow: () => Promise<void>): Promise<void> {
+  async #run(
+    { requestId, consumer }: { readonly requestId: string; readonly consumer: ConsumerInfo },
+    client: StreamClient,
+    follow: () => Promise<void>,
+  ): Promise<void> {
+    using _waiting = this.#parts.activity.waiting(consumer.id)
     this.#openCount++
     try {
       await follow()

@@ -1,8 +1,8 @@
 import { type MetadataFollower, topicNotFound } from '@sluice/broker-client'
 import type { ClientDeletion } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, hadFeature } from '@sluice/domain'
 import { type Clock, expiryAgeMs } from '@sluice/foundation'
-import { mayHaveLeftJobs, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
+import { type ConsumerInfo, mayHaveLeftJobs, type MetadataState, REMOVED_CLIENTS_MAX } from '@sluice/metadata'
 import { searchHealth } from './health-search.js'
 
 interface DeletionParts {
@@ -35,6 +35,7 @@ export async function deleteDeadClients(
   await searchHealth(metadata.state, search, ({ id }) => {
     const consumer = includesGroups ? metadata.state.consumer(id) : undefined
     if (consumer !== undefined && mayHaveLeftJobs(metadata.state, consumer)) return true
+    if (consumer !== undefined && mayHaveRunningJobs(metadata.state, consumer, now)) return true
     if (++count > REMOVED_CLIENTS_MAX) return isDryRun
     ids.push(id)
     return true
@@ -54,6 +55,17 @@ export async function deleteDeadClients(
     { timeoutMs, retriable: true },
   )
   return { count: Number(result['count']), groups: groups(), hasMore }
+}
+
+/** A worker with a long lease can be silent for long enough that its group counts as dead. */
+function mayHaveRunningJobs(
+  state: MetadataState,
+  { id, groupName, leases }: ConsumerInfo,
+  now: number,
+): boolean {
+  if (groupName === undefined || leases === undefined) return false
+  const { lastSeenAt } = state.healthCheck('consumer', id)!
+  return hadFeature(state.settings.featureLevel, 'retiredGroups') && now < lastSeenAt + leases.leaseMs
 }
 
 function checkedAgeMs(clock: Clock, inactiveMs: number): number {

@@ -262,7 +262,7 @@ export const BACKGROUND_CASES: readonly StallCase[] = [
     ['cleanup of deregistered consumers'],
     flushed(completed, 'finished_jobs'),
     async (site, { topic, member }) => {
-      await site.http.send('deregisterConsumer', member)
+      await site.http.send('deregisterConsumer', { ...member, force: true })
       await until(async () => (await rowCount(site, 'finished_jobs', topic)) === 0)
       await delay(ROUND_MS)
     },

@@ -255,7 +255,12 @@ const consuming: readonly StallCase[] = [
   http('takePermits', waiting, { per_second: 100_000, max_permits: 1 }, 'permits'),
   http('pauseConsumer', sharedGroups, byConsumer, 'paused'),
   http('resumeConsumer', sharedGroups, byConsumer, 'paused=false'),
-  http('deregisterConsumer', groups, byConsumer, 'consumer_id'),
+  http(
+    'deregisterConsumer',
+    groups,
+    (index, data) => ({ ...byConsumer(index, data), force: true }),
+    'consumer_id',
+  ),
   // It is last, because it adds to shared data.
   http('publish: batch for many partitions', wide, batchOf(0.2), 'count', BATCH),
 ]

@@ -5,13 +5,25 @@ import { InvalidArgumentError, Option } from 'commander'
 const EXAMPLE = `'{"headers": {"type": "order.paid"}}'`
 
 /** Its value is a `MessageFilter`. */
-export function filterOption(
-  description = `receive only the messages whose headers and key match, such as ${EXAMPLE}; the filter of a group cannot change`,
-): Option {
+export function filterOption(description: string): Option {
   return new Option('--filter <json>', description).argParser(parseFilter)
 }
 
-function parseFilter(text: string, earlier: MessageFilter | undefined): MessageFilter {
+export type GroupFilterFlag = MessageFilter | 'none'
+
+export function groupFilterOption(): Option {
+  return filterOption(
+    `receive only the messages whose headers and key match, such as ${EXAMPLE}; the filter of a group cannot change; none drops that of a replaced group`,
+  ).argParser((text, earlier: GroupFilterFlag | undefined) =>
+    text === 'none' && earlier === undefined ? text : parseFilter(text, earlier),
+  )
+}
+
+export function groupFilterOf(flag: GroupFilterFlag | undefined): MessageFilter | null | undefined {
+  return flag === 'none' ? null : flag
+}
+
+function parseFilter(text: string, earlier: GroupFilterFlag | undefined): MessageFilter {
   if (earlier !== undefined)
     throw new InvalidArgumentError('Pass --filter once, with all fields in one object.')
   try {

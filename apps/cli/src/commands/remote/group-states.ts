@@ -10,6 +10,7 @@ import {
   withProtocol,
   withTopic,
 } from './group-target.js'
+import { deleteGroup } from './group-deletion.js'
 import { type LeftBehind, leftBehindText } from './left-behind.js'
 import type { MessageContext } from './message-context.js'
 import { remoteCommand, type RemoteFlags } from './remote-command.js'
@@ -17,23 +18,26 @@ import { remoteCommand, type RemoteFlags } from './remote-command.js'
 const ACTIONS = {
   pause: {
     what: 'pause a group: its members receive no messages until it is resumed',
-    path: 'pause',
     done: 'paused',
   },
   resume: {
     what: 'resume a paused group; in several topics, skip those in which it was replaced',
-    path: 'resume',
     done: 'active',
   },
   delete: {
     what: 'delete a group and its offsets, in one topic or in all',
-    path: 'deregister',
     done: 'deleted',
   },
 }
 
 type Verb = keyof typeof ACTIONS
-type StateFlags = RemoteFlags & TargetFlags & { readonly discardJobs?: true; readonly allTopics?: true }
+type StateFlags = RemoteFlags &
+  TargetFlags & { readonly discardJobs?: true; readonly force?: true; readonly allTopics?: true }
+
+interface ChangeOptions extends Pick<StateFlags, 'discardJobs' | 'force'> {
+  readonly context: MessageContext
+  readonly keepsReplacement?: true
+}
 
 interface TopicResult {
   readonly topic: string
@@ -56,10 +60,16 @@ export function addStateCommands(group: Command, context: MessageContext): void 
           '--discard-jobs',
           'delete a replaced group even if it has jobs that no new group has taken over',
         )
+        .option(
+          '--force',
+          'delete a group even if it has active members; its name then needs a start position',
+        )
     remoteCommand<StateFlags, [string]>(command, context, async (sluice, flags, name) => {
       const { isKafka, subscriptions, consumers, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
       if (isKafka && verb !== 'delete')
         throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
+      if (isKafka && flags.force === true)
+        throw new Error(`${name} is a Kafka group, which --force cannot delete: stop its consumers`)
       const topics = subscriptions.map((one) => one.topic_name)
       // A name is unique only within a topic, so the groups may belong to different applications.
       if (verb === 'delete' && flags.topic === undefined && flags.allTopics !== true)
@@ -70,7 +80,7 @@ export function addStateCommands(group: Command, context: MessageContext): void 
       if (isKafka) await sluice.request('DELETE', kafkaPathOf(name) + query)
       const results = isKafka
         ? topics.map((topic) => ({ topic, result: 'changed' }) as const)
-        : await changeAll(sluice, verb, consumers, flags)
+        : await changeAll(sluice, verb, consumers, { ...flags, context })
       const summary = `${isKafka ? 'Kafka group' : 'Group'} ${name} is ${ACTIONS[verb].done}`
       const lines = flags.json === true ? [jsonOf(name, results)] : linesOf(summary, results)
       for (const line of lines) context.say(line)
@@ -86,7 +96,7 @@ async function changeAll(
   sluice: Sluice,
   verb: Verb,
   consumers: readonly ListedConsumer[],
-  flags: StateFlags,
+  flags: ChangeOptions,
 ): Promise<readonly TopicResult[]> {
   if (consumers.length === 1) return [await change(sluice, verb, consumers[0]!, flags)]
   const results: TopicResult[] = []
@@ -98,7 +108,7 @@ async function changeAll(
       try {
         results.push(
           await (verb === 'resume'
-            ? resumeUnlessReplaced(sluice, consumer)
+            ? resumeUnlessReplaced(sluice, consumer, flags)
             : change(sluice, verb, consumer, flags)),
         )
       } catch (error) {
@@ -109,9 +119,13 @@ async function changeAll(
   return results
 }
 
-async function resumeUnlessReplaced(sluice: Sluice, consumer: ListedConsumer): Promise<TopicResult> {
+async function resumeUnlessReplaced(
+  sluice: Sluice,
+  consumer: ListedConsumer,
+  options: ChangeOptions,
+): Promise<TopicResult> {
   if (consumer.replaced_by !== undefined) return stillReplaced(consumer.topic, consumer.replaced_by)
-  return change(sluice, 'resume', consumer, { keepsReplacement: true })
+  return change(sluice, 'resume', consumer, { ...options, keepsReplacement: true })
 }
 
 function stillReplaced(topic: string, successors: readonly string[]): TopicResult {
@@ -123,15 +137,13 @@ async function change(
   sluice: Sluice,
   verb: Verb,
   { topic, consumer_id, paused }: ListedConsumer,
-  { discardJobs, keepsReplacement }: { readonly discardJobs?: true; readonly keepsReplacement?: true },
+  { discardJobs, force, keepsReplacement, context }: ChangeOptions,
 ): Promise<TopicResult> {
-  const { path, done } = ACTIONS[verb]
-  const response = await sluice.request('POST', `/consumer/${path}`, {
-    consumer_id,
-    topic_name: topic,
-    discard_jobs: paused ? discardJobs : undefined,
-    keep_replacement: keepsReplacement,
-  })
+  const { done } = ACTIONS[verb]
+  const identity = { consumer_id, topic_name: topic }
+  const response = await (verb === 'delete'
+    ? deleteGroup(sluice, { ...identity, discard_jobs: paused ? discardJobs : undefined, force }, context)
+    : sluice.request('POST', `/consumer/${verb}`, { ...identity, keep_replacement: keepsReplacement }))
   if ('replaced_by' in response) return stillReplaced(topic, response['replaced_by'] as readonly string[])
   const left = response['left_behind'] as LeftBehind | undefined
   if (left !== undefined) {

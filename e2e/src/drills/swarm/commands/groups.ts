@@ -102,7 +102,8 @@ export function freeName(swarm: Swarm, { groups }: Topic): string | undefined {
 
 export async function createGroup(swarm: Swarm, topic: Topic, name: string): Promise<void> {
   const options = swarm.options('group', topic.name)
-  const group = await register(swarm, topic, name, options)
+  // The name may be that of a deleted group.
+  const group = await register(swarm, topic, name, { start: 'earliest', ...options })
   const starts = 'start' in options ? (await swarm.request('lag', addressOf(group))).partitions : []
   const stored = await readStored(swarm, topic)
   for (const message of topic.messages) {
@@ -115,13 +116,14 @@ export async function createGroup(swarm: Swarm, topic: Topic, name: string): Pro
 
 export async function register(swarm: Swarm, topic: Topic, name: string, options: Fields): Promise<Group> {
   const subject = { topic: topic.name }
-  const { consumer_id: id } = await swarm.send(
+  const { consumer_id: id, settings } = await swarm.send(
     'registerConsumer',
     { ...subject, group: name, ack: 'each', ...options },
     subject,
   )
-  const filter = options['filter'] as Filter | undefined
-  const member = options['order'] === 'partition' ? 'worker-1' : undefined
+  // A replacement inherits what its options omit.
+  const filter = (options['filter'] ?? settings!.filter) as Filter | undefined
+  const member = settings!.order === 'partition' ? 'worker-1' : undefined
   const group: Group = {
     id,
     member,
@@ -142,11 +144,11 @@ export function deletion(swarm: Swarm, topic: Topic, group: Group): Action {
     scope: { groups: [group] },
     async run() {
       try {
-        await swarm.sendAs(group, 'deregisterConsumer')
+        await swarm.sendAs(group, 'deregisterConsumer', { force: true })
         await checkNoneLeft(swarm, topic, group)
       } catch (error) {
         if (!(error instanceof SluiceError) || error.code !== 'GROUP_NOT_EMPTY') throw error
-        await swarm.sendAs(group, 'deregisterConsumer', { discard_jobs: true })
+        await swarm.sendAs(group, 'deregisterConsumer', { force: true, discard_jobs: true })
       }
       recordDeletion(swarm, topic, group)
     },

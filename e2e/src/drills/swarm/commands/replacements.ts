@@ -58,7 +58,7 @@ function replacement(
   const name = freeName(swarm, topic)
   if (name === undefined) return undefined
   const options = {
-    filter: swarm.chance(0.5) ? old.filter : undefined,
+    filter: swarm.chance(0.5) ? undefined : null,
     ...swarm.options('group', topic.name),
     ...(filter && { filter }),
     start: { group: old.name },

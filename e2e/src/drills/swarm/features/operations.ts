@@ -92,7 +92,10 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   seek: { options: ['seek'], sets: ['to', 'partition', 'offset'] },
   pauseConsumer: {},
   resumeConsumer: { sets: ['keep_replacement'] },
-  deregisterConsumer: { sets: ['discard_jobs'] },
+  deregisterConsumer: {
+    sets: ['discard_jobs', 'force'],
+    omits: { inactive_ms: 'It only decides whether a deletion is rejected.' },
+  },
   alterGroup: { options: ['group'], omits: { retention_acked_ms: QUEUES, dead_letter_retention_ms: QUEUES } },
   createQueue: QUEUES,
   pauseQueue: QUEUES,

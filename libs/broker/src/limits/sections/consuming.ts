@@ -1,4 +1,4 @@
-import { ERASED_RUNS_MAX, erasedOf } from '@sluice/metadata'
+import { ERASED_RUNS_MAX, erasedOf, RETIRED_GROUPS_MAX } from '@sluice/metadata'
 import {
   CONSUMER_LEASE_BYTES_MAX,
   GROUP_MEMBERS_MAX,
@@ -126,6 +126,12 @@ export const CONSUMING: readonly Limit[] = [
     removedBy: 'A flush to the database',
     atLimit:
       'Groups that store results are slowed down, and fail with `OVERLOADED` while the database is down.',
+  },
+  {
+    what: 'Names of deleted groups that need a start position, per topic',
+    max: RETIRED_GROUPS_MAX,
+    removedBy: 'A new group with that name, or the deletion of the topic',
+    atLimit: 'The oldest is forgotten. A replaced name stays protected while its successor exists.',
   },
   {
     what: 'Gaps between stored messages that a seek finds, to keep their job results and failures, per partition',

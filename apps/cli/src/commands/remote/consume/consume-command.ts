@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
 import { fstatSync } from 'node:fs'
 import { Socket } from 'node:net'
-import type { Message, Sluice, SubscribeOptions } from '@sluice/client'
+import type { Message, Sluice } from '@sluice/client'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { filterOption } from '../filter-option.js'
+import { type GroupFilterFlag, groupFilterOf, groupFilterOption } from '../filter-option.js'
 import { interruption, type MessageContext } from '../message-context.js'
 import { parseTime } from '../position.js'
 import { remoteCommand, type RemoteFlags } from '../remote-command.js'
@@ -21,7 +21,7 @@ interface ConsumeFlags extends RemoteFlags {
   readonly group?: string
   readonly ackOnWrite?: true
   readonly order?: 'time' | 'key' | 'fair'
-  readonly filter?: SubscribeOptions['filter']
+  readonly filter?: GroupFilterFlag
   readonly format?: { readonly render: MessageFormat; readonly hasPriority: boolean }
 }
 
@@ -62,7 +62,7 @@ export function addConsumeCommand(program: Command, context: MessageContext): vo
       '--ack-on-write',
       'allow --group to write to a pipe without --count, although its reader may exit before it has processed the acknowledged messages',
     )
-    .addOption(filterOption())
+    .addOption(groupFilterOption())
     .option(
       '--format <text>',
       'output template, such as "{offset} {key}\\t{value}"; other fields are {partition}, {time}, {timestamp}, {priority} (with --group), {headers} and {header:NAME}',
@@ -111,7 +111,7 @@ async function consume({ sluice, flags, topic, context }: ConsumeCall): Promise<
   const messages = sluice.subscribe(topic, {
     group,
     order,
-    filter: flags.filter,
+    filter: groupFilterOf(flags.filter),
     from: from && startOf(from),
     follow,
     signal: AbortSignal.any([interruption(context), output.closed]),

@@ -2,7 +2,7 @@ import type { Sluice, WorkOptions } from '@sluice/client'
 import { GROUP_SETTINGS } from '@sluice/domain'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { type CommandLog, commandLog } from '../command-log.js'
-import { filterOption } from '../filter-option.js'
+import { type GroupFilterFlag, groupFilterOf, groupFilterOption } from '../filter-option.js'
 import { withGroupSettings, WORKER_SETTINGS } from '../group-settings.js'
 import { interruption, type MessageContext } from '../message-context.js'
 import { type MetricsFlags, serveMetrics, withMetricsOptions } from '../metrics-server.js'
@@ -22,7 +22,7 @@ interface ForwardFlags extends RemoteFlags, EndpointFlags, MetricsFlags, Setting
   readonly timeout: number
   readonly results?: true
   readonly order?: WorkOptions['order']
-  readonly filter?: WorkOptions['filter']
+  readonly filter?: GroupFilterFlag
   readonly from?: WorkOptions['from']
 }
 
@@ -69,7 +69,7 @@ export function addForwardCommand(program: Command, context: MessageContext): vo
         GROUP_SETTINGS.order.type.choices,
       ),
     )
-    .addOption(filterOption())
+    .addOption(groupFilterOption())
     .option(
       '--from <position>',
       'start position of a new group: earliest (default), latest, a time such as "5m ago", kafka, or group:NAME',
@@ -119,7 +119,7 @@ async function forward(
   const stopMetrics = await serveMetrics(flags, () => Promise.resolve(forwarder.metrics()))
   try {
     const options = {
-      ...workOptionsOf(flags, existing, log),
+      ...workOptionsOf(flags, { existing, predecessor }, log),
       onError: (error: unknown) => forwarder.reportError(error),
       signal: interruption(context),
       [THROTTLE]: forwarder,
@@ -133,12 +133,12 @@ async function forward(
 
 function workOptionsOf(
   flags: ForwardFlags,
-  existing: ExistingGroup | undefined,
+  { existing, predecessor }: Readonly<Record<'existing' | 'predecessor', ExistingGroup | undefined>>,
   log: CommandLog,
 ): WorkOptions {
   const { group, concurrency, order, filter, from, results } = flags
   const isNew = existing === undefined
-  const groupOrder = order ?? existing?.order
+  const groupOrder = order ?? (existing ?? predecessor)?.order
   if (groupOrder === 'time' && concurrency > 1)
     throw new Error(
       'A group in time order needs --concurrency 1, because concurrent requests arrive in any order.',
@@ -147,11 +147,11 @@ function workOptionsOf(
   if (!isNew && from !== undefined)
     log('info', `Group ${group} exists, so it keeps its position despite --from.`)
   return {
-    ...groupOptionsOf(flags, { isNew }),
+    ...groupOptionsOf(flags, { isNew, predecessor }),
     group,
     concurrency,
     order,
-    filter,
+    filter: groupFilterOf(filter),
     from,
     results,
     // In these orders, a worker would keep its prefetched messages during a pause.

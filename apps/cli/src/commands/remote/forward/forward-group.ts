@@ -12,19 +12,24 @@ const NEW_GROUP: GroupOptions = {
 }
 
 /** Returns the settings with which to join a group. An existing group keeps those that the flags omit. */
-export function groupOptionsOf(flags: SettingFlags, { isNew }: { readonly isNew: boolean }): GroupOptions {
+export function groupOptionsOf(
+  flags: SettingFlags,
+  { isNew, predecessor }: { readonly isNew: boolean; readonly predecessor?: ExistingGroup | undefined },
+): GroupOptions {
   // The client library's options are the API's fields in camel case.
   const given = Object.entries(givenSettings(flags)).map(([field, value]: [string, unknown]) => [
     field.replaceAll(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
     value,
   ])
-  return { ...(isNew && NEW_GROUP), ...(Object.fromEntries(given) as GroupOptions) }
+  return { ...(isNew && (predecessor?.retries ?? NEW_GROUP)), ...(Object.fromEntries(given) as GroupOptions) }
 }
 
 export interface ExistingGroup {
   readonly order: string
   /** The name of the first group in a series that replace each other. */
   readonly firstName: string
+  /** A replacement does not inherit these at feature level 11. Remove this in the release after 0.11.0. */
+  readonly retries: GroupOptions
 }
 
 /** Returns undefined if the group does not exist. Unlike `GET /groups/{group}`, it needs only the scope `consume`. */
@@ -48,5 +53,11 @@ export async function existingGroup(
     ack: 'each',
   })
   const { settings, replaces } = response as ResponseOf<'registerConsumer'>
-  return { order: settings?.order ?? 'any', firstName: replaces?.at(-1) ?? group }
+  const retries = {
+    maxDeliveries: settings?.deliveries_max,
+    retryDelayMs: settings?.retry_delay_ms,
+    retryBackoff: settings?.retry_backoff as GroupOptions['retryBackoff'],
+    retryJitter: settings?.retry_jitter,
+  }
+  return { order: settings?.order ?? 'any', firstName: replaces?.at(-1) ?? group, retries }
 }

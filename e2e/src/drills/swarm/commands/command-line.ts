@@ -72,7 +72,7 @@ async function runGroupCommand({ cluster, journal }: Swarm, verb: string, name: 
       'group',
       verb,
       name,
-      ...(verb === 'delete' ? ['--all-topics', '--discard-jobs'] : []),
+      ...(verb === 'delete' ? ['--all-topics', '--discard-jobs', '--force'] : []),
       '--json',
       '--url',
       cluster.url,

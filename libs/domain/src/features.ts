@@ -116,6 +116,8 @@ export const FEATURE_LEVELS = {
   retiredGroups: 12,
   /** A group that replaces another inherits the settings that it does not give. */
   inheritedSettings: 12,
+  /** A resume undoes a replacement only by force. */
+  forcedUndo: 12,
   /** A tick that stands for missed ticks has their number in a header. */
   missedTickCounts: 12,
   /** In a topic with several groups, a request must ask for all of them to cancel or move their delayed message. */

@@ -9,6 +9,7 @@ import {
   BrokerError,
   type ConsumerId,
   type GroupSettingsChange,
+  hadFeature,
   type TopicName,
   withFirstDelay,
 } from '@sluice/domain'
@@ -147,12 +148,17 @@ export class ConsumerGroups {
     return state.successorsOf(consumer).flatMap(({ groupName }) => groupName ?? [])
   }
 
-  /** Resumes a consumer, and returns its earlier `replacedBy`. */
-  async resume(identity: {
-    readonly consumerId: ConsumerId
-    readonly topic: TopicName
-  }): Promise<string[] | undefined> {
+  /** Resumes a consumer, and returns its earlier `replacedBy`. @throws BrokerError GROUP_MISMATCH */
+  async resume(
+    identity: { readonly consumerId: ConsumerId; readonly topic: TopicName },
+    { isForced }: { readonly isForced: boolean },
+  ): Promise<string[] | undefined> {
     await this.#metadata.refresh()
+    if (!isForced && hadFeature(this.#metadata.state.settings.featureLevel, 'forcedUndo')) {
+      const successors = await this.resumeUnlessReplaced(identity)
+      if (successors === undefined) return undefined
+      throw staysReplaced(identity.topic, successors)
+    }
     const consumer = this.#metadata.state.consumer(identity.consumerId)
     const successors = consumer && this.replacedBy(consumer)
     await this.#offsets.pause(identity, false)
@@ -367,6 +373,16 @@ function partlyChanged(
     cause.code,
     `Group ${consumers[0]!.groupName!} was changed in ${topics.join(', ')}${unchanged}. The change failed in ${failed!}: ${cause.message}`,
     { outcome: 'unknown', cause },
+  )
+}
+
+function staysReplaced(topic: TopicName, successors: readonly string[]): BrokerError {
+  const replacement =
+    successors.length === 0 ? 'is being replaced' : `has been replaced by ${successors.join(', ')}`
+  return new BrokerError(
+    'GROUP_MISMATCH',
+    `The group ${replacement} in ${topic}, so a resume would run jobs twice. To undo the replacement, use "sluice group resume --force" (HTTP: "force": true).`,
+    { field: 'force', outcome: 'no' },
   )
 }
 

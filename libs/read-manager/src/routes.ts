@@ -165,11 +165,11 @@ function addPauseRoutes(app: FastifyInstance, { offsets, groups, groupOf }: Rout
     return { consumer_id: consumerId, topic, paused: true, message }
   })
 
-  serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement }) => {
+  serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement, isForced }) => {
     const identity = { consumerId, topic }
     const successors = await (keepsReplacement
       ? groups.resumeUnlessReplaced(identity)
-      : groups.resume(identity))
+      : groups.resume(identity, { isForced }))
     const message = `${subjectOf(identity, groupOf)} is not paused`
     const response = { consumer_id: consumerId, topic, paused: false, message }
     if (successors === undefined) return response

@@ -31,7 +31,7 @@ export function PauseGroup({ topic, onDone }: PauseGroupParts) {
         const { message } = await request<{ readonly message: string }>('POST', path, {
           consumer_id,
           topic_name: name,
-          ...(paused && successors === undefined && { keep_replacement: true }),
+          ...(paused && (successors === undefined ? { keep_replacement: true } : { force: true })),
         })
         onDone()
         return message

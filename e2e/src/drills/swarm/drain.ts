@@ -54,7 +54,7 @@ async function removeObstacles(swarm: Swarm, topic: Topic): Promise<void> {
   for (const group of topic.groups)
     if (!currentGroups(topic).includes(group)) await deletion(swarm, topic, group).run()
   for (const group of topic.groups) {
-    await swarm.request('resumeConsumer', addressOf(group))
+    await swarm.request('resumeConsumer', { ...addressOf(group), force: true })
     await swarm.request('alterGroup', { topic: topic.name, group: group.name, auto_offset_reset: 'earliest' })
   }
 }

@@ -116,8 +116,13 @@ export const SWARM_MUTANTS: readonly SwarmMutant[] = [
     changes: [
       {
         file: 'apps/cli/dist/commands/remote/group-states.js',
-        find: "verb === 'resume'",
+        find: 'consumer.replaced_by !== undefined',
         replace: 'false',
+      },
+      {
+        file: 'apps/cli/dist/commands/remote/group-states.js',
+        find: 'keepsReplacement: true',
+        replace: 'force: true',
       },
     ],
     features: ['replaceGroup', 'resumeEverywhere'],

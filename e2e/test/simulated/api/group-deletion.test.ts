@@ -75,12 +75,10 @@ describe('a group with active members', () => {
 
   test('is deleted by force, and its restarted worker runs nothing again', async () => {
     await finishJob('forced')
-    const stopped = expect(sluice.work('forced', () => undefined)).rejects.toMatchObject({
-      code: 'CONSUMER_NOT_FOUND',
-    })
+    const stopped = sluice.work('forced', () => undefined).catch((error: unknown) => error)
     expect(await deleteGroup('forced')).toMatchObject({ code: 1 })
     expect(await deleteGroup('forced', '--force')).toMatchObject({ code: 0 })
-    await stopped
+    expect(await stopped).toMatchObject({ code: 'CONSUMER_NOT_FOUND' })
     await expect(handled('forced')).rejects.toMatchObject(NEEDS_START)
   })
 })
@@ -130,7 +128,9 @@ describe('a replaced name', () => {
     const topic = 'undone'
     await finishJob(topic)
     await replace(topic)
-    await runSluice(['group', 'resume', 'workers', '--topic', topic], cluster)
+    expect(
+      await runSluice(['group', 'resume', 'workers', '--topic', topic, '--force'], cluster),
+    ).toMatchObject({ code: 0 })
     expect(await deleteGroup(topic)).toMatchObject({ code: 0 })
     expect(await handled(topic)).toEqual(['finished'])
   })

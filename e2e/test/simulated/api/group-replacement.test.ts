@@ -132,6 +132,17 @@ test('a resume in several topics keeps a replacement that happens after it has l
   expect(await ranBy(await join('unraced', { group }))).toEqual(['a1'])
 })
 
+test('a resume without force leaves a replacement in place', async () => {
+  const topic = 'kept-replacement'
+  await publish(topic, 'a1')
+  const old = await join(topic)
+  await (await replace(topic, 'new')).drain()
+  await expect(old.send('resume')).rejects.toMatchObject({ code: 'GROUP_MISMATCH' })
+  expect(await run('group', 'resume', 'workers', '--topic', topic)).toContain('would run jobs twice')
+  expect(await run('group', 'resume', 'workers', '--force')).toContain('--force needs --topic')
+  expect(await ranBy(old)).toEqual([])
+})
+
 test('health names the group of an abandoned replacement, and the remedy', async () => {
   const topic = 'health'
   await abandon(topic)

@@ -318,7 +318,7 @@ test.each([{ kinds: ['broker'] }, { kinds: ['broker', 'read-manager'] }])(
     const lagOf = async (id: unknown) =>
       (await sluice.request('GET', `/consumer/lag?topic=${topic}&consumer_id=${String(id)}`))['lag']
     expect([await lagOf(consumer_id), await lagOf(old.consumer_id)]).toEqual([count - 101, count - 100])
-    await old.send('resume')
+    await old.send('resume', { force: true })
     await eventually(
       async () => expect((await sluice.job(ids.at(-1)!).status()).state).toBe('waiting'),
       WAIT_MS,
@@ -361,6 +361,6 @@ test('a resume in several topics skips a replaced group, and one that undoes the
     /^Group shared is active in emails.\nreports: .* stays paused .* by fair/,
   )
   expect(await stateOf(receipt, 'shared')).toBe('completed')
-  expect(await run('resume', '--topic', 'reports')).toContain('This undid its replacement by fair')
+  expect(await run('resume', '--topic', 'reports', '--force')).toContain('This undid its replacement by fair')
   await eventually(async () => expect(await stateOf(receipt, 'shared')).toBe('waiting'), WAIT_MS)
 })

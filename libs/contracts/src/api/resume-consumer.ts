@@ -4,6 +4,7 @@ import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import { List, Success } from '../definition/response.js'
 import { BOOLEAN } from '../definition/value-types.js'
+import { invalidField } from '../request-fields.js'
 import {
   CONSUMER_ERRORS,
   consumerFields,
@@ -22,7 +23,7 @@ export const resumeConsumer = defineOperation({
   tag: 'Consumers',
   summary: 'Resume a consumer',
   description:
-    'Resumes delivering messages to a paused consumer. Resuming a replaced group undoes its replacement, unless you set `keep_replacement`.',
+    'Resumes delivering messages to a paused consumer. For a replaced group, the request fails with `GROUP_MISMATCH`, unless it has `force` or `keep_replacement`.',
   request: validated(
     {
       body: {
@@ -32,9 +33,19 @@ export const resumeConsumer = defineOperation({
           false,
           'Leaves the group paused if another group has replaced it, or is doing so.',
         ),
+        force: withDefault(
+          BOOLEAN,
+          false,
+          'Undoes the replacement of the group, so that both groups run the jobs since the replacement.',
+        ),
       },
     },
-    (values) => ({ ...consumerOf(values), keepsReplacement: values.keep_replacement }),
+    (values) => {
+      const { keep_replacement: keepsReplacement, force: isForced } = values
+      if (keepsReplacement && isForced)
+        throw invalidField('force', 'cannot be combined with keep_replacement')
+      return { ...consumerOf(values), keepsReplacement, isForced }
+    },
   ),
   response: Success({
     ...pauseFields,
@@ -52,5 +63,5 @@ export const resumeConsumer = defineOperation({
     ),
   }),
   example: { body: EXAMPLE_CONSUMER },
-  errors: CONSUMER_ERRORS,
+  errors: [...CONSUMER_ERRORS, 'GROUP_MISMATCH'],
 })

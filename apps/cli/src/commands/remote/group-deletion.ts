@@ -31,6 +31,6 @@ export async function deleteGroup(
 
 function hasMembers(error: unknown): boolean {
   return (
-    error instanceof SluiceError && error.code === 'GROUP_NOT_EMPTY' && error.response?.['field'] === 'force'
+    error instanceof SluiceError && error.code === 'GROUP_NOT_EMPTY' && error.response['field'] === 'force'
   )
 }

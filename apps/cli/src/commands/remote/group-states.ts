@@ -64,12 +64,19 @@ export function addStateCommands(group: Command, context: MessageContext): void 
           '--force',
           'delete a group even if it has active members; its name then needs a start position',
         )
+    else if (verb === 'resume')
+      command.option(
+        '--force',
+        'with --topic: undo the replacement of the group, so that both groups run its jobs',
+      )
     remoteCommand<StateFlags, [string]>(command, context, async (sluice, flags, name) => {
       const { isKafka, subscriptions, consumers, hidesKafkaGroup } = await groupTarget(sluice, name, flags)
       if (isKafka && verb !== 'delete')
         throw new Error(`${name} is a Kafka group, which only its own clients can ${verb}`)
       if (isKafka && flags.force === true)
         throw new Error(`${name} is a Kafka group, which --force cannot delete: stop its consumers`)
+      if (verb === 'resume' && flags.force === true && flags.topic === undefined)
+        throw new Error('--force needs --topic')
       const topics = subscriptions.map((one) => one.topic_name)
       // A name is unique only within a topic, so the groups may belong to different applications.
       if (verb === 'delete' && flags.topic === undefined && flags.allTopics !== true)
@@ -129,7 +136,7 @@ async function resumeUnlessReplaced(
 }
 
 function stillReplaced(topic: string, successors: readonly string[]): TopicResult {
-  const detail = `The group stays paused because of ${replacementText(successors)}. To undo that, resume it with --topic ${topic}.`
+  const detail = `The group stays paused because of ${replacementText(successors)}. To undo that, resume it with --topic ${topic} --force.`
   return { topic, result: 'skipped', detail }
 }
 
@@ -143,7 +150,7 @@ async function change(
   const identity = { consumer_id, topic_name: topic }
   const response = await (verb === 'delete'
     ? deleteGroup(sluice, { ...identity, discard_jobs: paused ? discardJobs : undefined, force }, context)
-    : sluice.request('POST', `/consumer/${verb}`, { ...identity, keep_replacement: keepsReplacement }))
+    : sluice.request('POST', `/consumer/${verb}`, { ...identity, force, keep_replacement: keepsReplacement }))
   if ('replaced_by' in response) return stillReplaced(topic, response['replaced_by'] as readonly string[])
   const left = response['left_behind'] as LeftBehind | undefined
   if (left !== undefined) {

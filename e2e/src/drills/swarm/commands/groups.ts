@@ -188,7 +188,11 @@ export function resumption(swarm: Swarm, topic: Topic, group: Group): Action {
     scope: { groups: family },
     async run() {
       const keepsReplacement = swarm.chance(0.2)
-      await swarm.sendAs(group, 'resumeConsumer', keepsReplacement ? { keep_replacement: true } : {})
+      await swarm.sendAs(
+        group,
+        'resumeConsumer',
+        keepsReplacement ? { keep_replacement: true } : { force: true },
+      )
       if (keepsReplacement) return
       for (const other of family) if (other !== group) reinstate(topic, group, other)
       for (const other of topic.groups) {

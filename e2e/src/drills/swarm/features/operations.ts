@@ -91,7 +91,7 @@ export const USAGES: Readonly<Partial<Record<OperationId, Usage | string>>> = {
   leave: { sets: ['member'] },
   seek: { options: ['seek'], sets: ['to', 'partition', 'offset'] },
   pauseConsumer: {},
-  resumeConsumer: { sets: ['keep_replacement'] },
+  resumeConsumer: { sets: ['keep_replacement', 'force'] },
   deregisterConsumer: {
     sets: ['discard_jobs', 'force'],
     omits: { inactive_ms: 'It only decides whether a deletion is rejected.' },

@@ -32,7 +32,8 @@ function findingOf(
     }
   const successors = state.successorsOf(consumer)
   if (successors.some(({ groupName }) => groupName !== undefined)) return undefined
-  const detail = `No group runs its jobs in ${topic}. Start the new group's worker, or run "sluice group resume ${name} --topic ${topic}".`
+  const force = successors.length > 0 ? ' --force' : ''
+  const detail = `No group runs its jobs in ${topic}. Start the new group's worker, or run "sluice group resume ${name} --topic ${topic}${force}".`
   if (successors.length > 0 || takeoverAttemptAt !== undefined)
     return { summary: `Group ${name} in ${topic} is paused for a replacement that has not finished`, detail }
   if (takers !== undefined)

@@ -87,7 +87,7 @@ test.each(['any', 'key', 'partition', 'time'] as const)(
   },
 )
 
-test('the CLI continues a Kafka group, or warns about the replay', async () => {
+test('the CLI continues a Kafka group, and needs a start position for that', async () => {
   let count = 0
   const run = async (...flags: string[]): Promise<string> => {
     const group = `cli-${count++}`
@@ -107,8 +107,7 @@ test('the CLI continues a Kafka group, or warns about the replay', async () => {
     return (await sluice(args, cluster.dataDirectory)).output
   }
   expect(await run('--from', 'kafka')).toBe('c\n')
-  // On a busy machine, the check may time out.
-  await eventually(async () => expect(await run()).toContain('replays up to 2 messages'), LIMIT_MS)
+  expect(await run()).toContain('a new group with its name would replay the topic')
 })
 
 test('messages that were deleted before the Kafka group consumed them are not skipped silently', async () => {

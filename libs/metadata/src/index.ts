@@ -83,13 +83,20 @@ export { firstVersionOf, versionSupports } from './entities/level-versions.js'
 export { changesBrokers, isLeaving } from './entities/entities.js'
 export { dependsOnMessages, isEmptyRequest, unsetKeysOf, unsetPartOf } from './entities/unset-settings.js'
 export { topicLineageOf } from './state/topic-lineage.js'
-export { changedSettings, completedChange, newKeysOf, settingsOf } from './entities/consumer-settings.js'
+export {
+  changedSettings,
+  completedChange,
+  newKeysOf,
+  settingsOf,
+  withConsumerChange,
+} from './entities/consumer-settings.js'
 export { shortenedPeriodsOf, unsetFieldsOf, unsetPartOfGroup } from './entities/unset-group-settings.js'
 export type { ErasedOffsets } from './entities/erased-offsets.js'
 export { ERASED_MESSAGES_MAX, ERASED_RUNS_MAX, erasedOf } from './state/erase-message.js'
 export { fromStoredTopic, type StoredPartition, type StoredTopic } from './stored/stored-topic.js'
 export { awaitedGroups, isMistypedGroup, workerGroupsOf } from './state/awaited-groups.js'
 export { type JobRunner, type RunnerChoices, runnerChoices, runnersOf } from './state/job-runners.js'
+export { isRetiredName, RETIRED_GROUPS_MAX } from './state/retired-groups.js'
 export { activeTermsOf, isOrReplaces, lineageOf, PREDECESSORS_MAX } from './state/takeovers.js'
 export { takeoverConflict } from './state/takeover-conflicts.js'
 export {

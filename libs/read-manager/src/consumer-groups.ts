@@ -5,7 +5,13 @@ import {
   type MembersResponse,
   type RegisterConsumerRequest,
 } from '@sluice/contracts'
-import { BrokerError, type ConsumerId, type GroupSettingsChange, type TopicName } from '@sluice/domain'
+import {
+  BrokerError,
+  type ConsumerId,
+  type GroupSettingsChange,
+  hadFeature,
+  type TopicName,
+} from '@sluice/domain'
 import { type Clock, Task } from '@sluice/foundation'
 import {
   changedSettings,
@@ -17,6 +23,7 @@ import {
 } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
+import { checkNotRetired } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
@@ -113,32 +120,6 @@ export class ConsumerGroups {
   }
 
   /**
-   * Deletes any consumer, and returns the jobs that its replacement had left behind.
-   * @throws BrokerError GROUP_NOT_EMPTY, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH
-   */
-  async delete(request: {
-    readonly consumerId: ConsumerId
-    readonly topic: TopicName
-    readonly discardsJobs: boolean
-  }): Promise<LeftBehind | undefined> {
-    await this.#metadata.refresh()
-    const consumer = this.#metadata.state.consumer(request.consumerId)
-    let left: LeftBehind | undefined
-    if (consumer?.topic === request.topic) {
-      left = await this.#takeovers.leftBehind(consumer)
-      const text = leftBehindText(consumer, left)
-      if (text !== undefined && !request.discardsJobs)
-        throw new BrokerError(
-          'GROUP_NOT_EMPTY',
-          `${text} To discard them, use "sluice group delete --discard-jobs" (HTTP: "discard_jobs": true).`,
-          { outcome: 'no' },
-        )
-    }
-    await this.#offsets.deregister(request)
-    return left
-  }
-
-  /**
    * Changes the settings of a consumer group, in one topic or in all that it consumes. Nothing changes unless the new
    * settings are valid in every one of those topics.
    * @param authorize throws when the caller may not change the group in this topic
@@ -173,12 +154,17 @@ export class ConsumerGroups {
     return state.successorsOf(consumer).flatMap(({ groupName }) => groupName ?? [])
   }
 
-  /** Resumes a consumer, and returns its earlier `replacedBy`. */
-  async resume(identity: {
-    readonly consumerId: ConsumerId
-    readonly topic: TopicName
-  }): Promise<string[] | undefined> {
+  /** Resumes a consumer, and returns its earlier `replacedBy`. @throws BrokerError GROUP_MISMATCH */
+  async resume(
+    identity: { readonly consumerId: ConsumerId; readonly topic: TopicName },
+    { isForced }: { readonly isForced: boolean },
+  ): Promise<string[] | undefined> {
     await this.#metadata.refresh()
+    if (!isForced && hadFeature(this.#metadata.state.settings.featureLevel, 'forcedUndo')) {
+      const successors = await this.resumeUnlessReplaced(identity)
+      if (successors === undefined) return undefined
+      throw staysReplaced(identity.topic, successors)
+    }
     const consumer = this.#metadata.state.consumer(identity.consumerId)
     const successors = consumer && this.replacedBy(consumer)
     await this.#offsets.pause(identity, false)
@@ -266,8 +252,11 @@ export class ConsumerGroups {
 
   async #start(registration: GroupRegistration): Promise<[ConsumerInfo, Warnings]> {
     const { start } = registration
-    if (start === undefined)
-      return Promise.all([this.#create(registration), this.#namesakes.replayWarnings(registration)])
+    if (start === undefined) {
+      checkNotRetired(this.#metadata.state, registration)
+      const warnings = await this.#namesakes.checkImplicitStart(registration)
+      return [await this.#create(registration), warnings]
+    }
     if (start.kind === 'group') return [await this.#takeOver(registration, start.groupName), []]
     if (start.kind !== 'kafka') return [await this.#create(registration), []]
     const { targets, warnings } = await this.#namesakes.startOf(registration)
@@ -294,7 +283,7 @@ export class ConsumerGroups {
 
   async #createAfter(registration: GroupRegistration, predecessor: ConsumerInfo): Promise<ConsumerInfo> {
     const { topic, groupName } = registration
-    const consumerId = await this.#register(registration, { predecessorId: predecessor.id })
+    const consumerId = await this.#register(registration, { predecessor })
     try {
       await this.#takeovers.copy(predecessor, consumerId)
     } catch (error) {
@@ -347,9 +336,12 @@ export class ConsumerGroups {
 }
 
 /** @throws BrokerError GROUP_MISMATCH, INVALID_REQUEST */
-export function checkJoin(consumer: ConsumerInfo, { ack, settings }: GroupRegistration): void {
+export function checkJoin(consumer: ConsumerInfo, { ack, start, settings }: GroupRegistration): void {
   if (ack !== consumer.ack) throw ackMismatch(consumer, ack)
   checkChange(consumer, settings)
+  const filter = consumer.leases?.filter
+  if (filter !== undefined && start?.kind === 'group' && start.dropsFilter === true)
+    throw mismatch(consumer, { field: 'filter', from: filter, to: 'none' }, fixedAdvice(consumer, 'filter'))
 }
 
 /**
@@ -382,6 +374,16 @@ function partlyChanged(
     cause.code,
     `Group ${consumers[0]!.groupName!} was changed in ${topics.join(', ')}${unchanged}. The change failed in ${failed!}: ${cause.message}`,
     { outcome: 'unknown', cause },
+  )
+}
+
+function staysReplaced(topic: TopicName, successors: readonly string[]): BrokerError {
+  const replacement =
+    successors.length === 0 ? 'is being replaced' : `has been replaced by ${successors.join(', ')}`
+  return new BrokerError(
+    'GROUP_MISMATCH',
+    `The group ${replacement} in ${topic}, so a resume would run jobs twice. To undo the replacement, use "sluice group resume --force" (HTTP: "force": true).`,
+    { field: 'force', outcome: 'no' },
   )
 }
 

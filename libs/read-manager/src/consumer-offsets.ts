@@ -32,6 +32,7 @@ import {
 } from '@sluice/metadata'
 import type { ConsumerDirectory, ConsumerIdentity } from './consumer-directory.js'
 import { givenKeysField } from './given-keys.js'
+import { successorSettings } from './successor-settings.js'
 
 /** How long a pause waits for the other read managers to stop delivering. It is usually enough, but no guarantee. */
 export const PAUSE_PROPAGATION_MS = 50
@@ -72,7 +73,7 @@ export interface ResolvedStart {
   /** The positions for `start: kafka`. Other partitions start at their oldest message. */
   readonly kafkaTargets?: ReadonlyMap<GroupId, SeekTarget>
   /** For a start from another group. The caller copies that group's position. */
-  readonly predecessorId?: ConsumerId
+  readonly predecessor?: ConsumerInfo
 }
 
 interface SeekFlags {
@@ -117,11 +118,12 @@ export class ConsumerOffsets {
   async register(
     registration: RegisterConsumerRequest,
     host: string | undefined,
-    { kafkaTargets, predecessorId }: ResolvedStart = {},
+    { kafkaTargets, predecessor }: ResolvedStart = {},
   ): Promise<Registered> {
     const { topic, topicField, start = EARLIEST, ack, settings, isEphemeral } = registration
     const cluster = this.#metadata.state.settings
-    const leases = ack === 'each' ? newLeaseTerms(topic, settings, cluster) : undefined
+    const inherited = predecessor && successorSettings(cluster, predecessor, registration)
+    const leases = inherited?.leases ?? (ack === 'each' ? newLeaseTerms(topic, settings, cluster) : undefined)
     if (this.#metadata.state.topic(topic) === undefined) {
       await this.#metadata.refresh()
       if (this.#metadata.state.topic(topic) === undefined) throw topicNotFound(topic, topicField)
@@ -134,10 +136,10 @@ export class ConsumerOffsets {
         start: start.kind === 'time' ? { time: start.ms } : start.kind,
         ack,
         ...(leases === undefined ? {} : { leases, ...givenKeysField(settings, cluster) }),
-        autoOffsetReset: settings.autoOffsetReset ?? 'earliest',
+        autoOffsetReset: inherited?.autoOffsetReset ?? settings.autoOffsetReset ?? 'earliest',
         ...(host !== undefined && { host }),
         ...(isEphemeral && { isEphemeral }),
-        ...(predecessorId !== undefined && { predecessorId }),
+        ...(predecessor && { predecessorId: predecessor.id }),
       },
       // At worst, a retry leaves an unused consumer id.
       { timeoutMs: this.#timeoutMs, retriable: true },

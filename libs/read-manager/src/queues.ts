@@ -19,6 +19,7 @@ import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.j
 import { givenKeysField } from './given-keys.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
+import { checkNotRetired } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 import {
@@ -42,6 +43,12 @@ interface Creation extends CreateQueueRequest {
   readonly host: string | undefined
   /** The author, for the audit trail. */
   readonly by: string
+}
+
+interface Current {
+  readonly exists: boolean
+  readonly group: ConsumerInfo | undefined
+  readonly predecessor: ConsumerInfo | undefined
 }
 
 /** The plan for one of a queue's topics. */
@@ -69,11 +76,7 @@ export class Queues {
   /** @param authorize throws if the caller may not apply these settings in a topic, given its current state */
   async create(
     creation: Creation,
-    authorize: (
-      topic: TopicName,
-      current: { exists: boolean; group: ConsumerInfo | undefined },
-      settings: GroupSettingsChange,
-    ) => void,
+    authorize: (topic: TopicName, current: Current, settings: GroupSettingsChange) => void,
   ): Promise<{ readonly groups: readonly ConsumerInfo[]; readonly warnings: Warnings }> {
     const { metadata, activity } = this.#parts
     const { topics, groupName, start, settings, ifMissing } = creation
@@ -83,6 +86,7 @@ export class Queues {
       const currents = topics.map((topic) => ({
         exists: state.topic(topic) !== undefined,
         group: state.consumerOfGroup(topic, groupName),
+        predecessor: start?.kind === 'group' ? state.consumerOfGroup(topic, start.groupName) : undefined,
       }))
       for (const [i, current] of currents.entries())
         authorize(topics[i]!, current, ifMissing && current.group !== undefined ? {} : settings)
@@ -161,13 +165,14 @@ export class Queues {
       checkJoin(known, registration)
       return { registration, lacks: 'nothing' }
     }
-    newLeaseTerms(topic, settings, metadata.state.settings)
     if (start?.kind === 'group')
       return {
         registration,
         lacks: 'group',
         predecessor: takeovers.predecessor(registration, start.groupName),
       }
+    newLeaseTerms(topic, settings)
+    if (start === undefined) checkNotRetired(metadata.state, registration)
     if (metadata.state.topic(topic) !== undefined) return { registration, lacks: 'group' }
     if (start?.kind === 'kafka') throw topicNotFound(topic, 'topic_name')
     return { registration, lacks: 'topic' }
@@ -232,13 +237,14 @@ export class Queues {
     const { registration, predecessor } = member
     const { start, host } = registration
     const kafka = start?.kind === 'kafka' ? await namesakes.startOf(registration) : undefined
+    const warnings = start === undefined ? await namesakes.checkImplicitStart(registration) : kafka?.warnings
     const resolved = {
       ...(kafka && { kafkaTargets: kafka.targets }),
-      ...(predecessor && { predecessorId: predecessor.id }),
+      ...(predecessor && { predecessor }),
     }
     member.preparedId = (await offsets.register(registration, host, resolved)).consumerId
     if (predecessor !== undefined) await takeovers.copy(predecessor, member.preparedId)
-    return start === undefined ? namesakes.replayWarnings(registration) : (kafka?.warnings ?? [])
+    return warnings ?? []
   }
 
   #commandOf(

@@ -17,6 +17,7 @@ import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import type { ConsumerGroups } from './consumer-groups.js'
 import { type ConsumerOffsets, totalsOf } from './consumer-offsets.js'
+import type { GroupDeletion } from './group-deletion.js'
 import type { ConsumerDirectory } from './consumer-directory.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { KafkaGroupChanges } from './kafka-group-changes.js'
@@ -37,6 +38,7 @@ export interface RouteParts {
   readonly consumeService: ConsumeService
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
+  readonly deletion: GroupDeletion
   readonly queues: Queues
   readonly keyBacklogs: KeyBacklogs
   readonly kafkaGroups: KafkaGroups
@@ -92,7 +94,7 @@ function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory, clusterId, lineage }: RouteParts,
+  { consumeService, offsets, groups, deletion, directory, clusterId, lineage }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -122,8 +124,9 @@ function addConsumeRoutes(
     }
   })
 
-  serve(app, API.deregisterConsumer, async ({ consumerId, topic, discardsJobs }) => {
-    const left = await groups.delete({ consumerId, topic, discardsJobs })
+  serve(app, API.deregisterConsumer, async (request) => {
+    const { consumerId, topic } = request
+    const left = await deletion.delete(request)
     return {
       consumer_id: consumerId,
       topic,
@@ -162,11 +165,11 @@ function addPauseRoutes(app: FastifyInstance, { offsets, groups, groupOf }: Rout
     return { consumer_id: consumerId, topic, paused: true, message }
   })
 
-  serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement }) => {
+  serve(app, API.resumeConsumer, async ({ consumerId, topic, keepsReplacement, isForced }) => {
     const identity = { consumerId, topic }
     const successors = await (keepsReplacement
       ? groups.resumeUnlessReplaced(identity)
-      : groups.resume(identity))
+      : groups.resume(identity, { isForced }))
     const message = `${subjectOf(identity, groupOf)} is not paused`
     const response = { consumer_id: consumerId, topic, paused: false, message }
     if (successors === undefined) return response
@@ -217,8 +220,10 @@ function addQueueRoutes(app: FastifyInstance, { queues, groups }: RouteParts): v
     const creation = { ...request, host: clientHostOf(http.headers), by: askerOf(http) }
     const { groups: created, warnings } = await queues.create(
       creation,
-      (topic, { exists, group }, settings) => {
+      (topic, { exists, group, predecessor }, settings) => {
         checkGroupChange(group ?? { topic }, settings, caller)
+        // A replacement can inherit its dead-letter topic.
+        if (group === undefined && predecessor !== undefined) checkGroupChange(predecessor, settings, caller)
         if (!exists) checkScope('admin', topic, caller)
       },
     )

@@ -147,7 +147,7 @@ test('through two replacements, lists agree with statuses, a failure can be retr
   await third.send('seek', { partition: `${topic}.1`, offset: 0 })
   const replayed = values.map((value) => (/cancelled|tried|ahead/.test(value) ? cancelled : 'waiting'))
   await expectStates(replayed, ['workers'])
-  await Promise.all([old.send('deregister'), fair.send('deregister')])
+  await Promise.all([old.send('deregister', { force: true }), fair.send('deregister', { force: true })])
   await expectStates(replayed, ['workers', 'third'])
   expect(await jobOf('tried').status()).toEqual(tried)
   expect((await third.drain()).flat()).toEqual(values.filter((_, i) => replayed[i] === 'waiting'))
@@ -168,7 +168,7 @@ test('the new group has every failure and cancellation when it appears, also mor
   await sluice.cancelJobs(topic, { key: 'gone' })
   const next = await eventually(() => join(topic, FROM_WORKERS), WAIT_MS)
   expect(await sluice.retryJobs(topic, { key: 'failing' })).toMatchObject({ retried: 1 })
-  await old.send('deregister')
+  await old.send('deregister', { force: true })
   await next.send('seek', { partition: `${topic}.1`, offset: 0 })
   expect((await next.drain()).flat()).toEqual(['failing', 'kept', 'kept'])
 })
@@ -261,7 +261,7 @@ test('a worker waits for the running jobs, takes over the unique keys, and resta
     'Group new has already taken over',
   )
 
-  await (await join(topic)).send('deregister')
+  await (await join(topic)).send('deregister', { force: true })
   const last = await unique('b')
   expect([last.duplicate, (await unique('b')).duplicate]).toEqual([undefined, true])
   const { output } = await runSluice(
@@ -318,7 +318,7 @@ test.each([{ kinds: ['broker'] }, { kinds: ['broker', 'read-manager'] }])(
     const lagOf = async (id: unknown) =>
       (await sluice.request('GET', `/consumer/lag?topic=${topic}&consumer_id=${String(id)}`))['lag']
     expect([await lagOf(consumer_id), await lagOf(old.consumer_id)]).toEqual([count - 101, count - 100])
-    await old.send('resume')
+    await old.send('resume', { force: true })
     await eventually(
       async () => expect((await sluice.job(ids.at(-1)!).status()).state).toBe('waiting'),
       WAIT_MS,
@@ -361,6 +361,6 @@ test('a resume in several topics skips a replaced group, and one that undoes the
     /^Group shared is active in emails.\nreports: .* stays paused .* by fair/,
   )
   expect(await stateOf(receipt, 'shared')).toBe('completed')
-  expect(await run('resume', '--topic', 'reports')).toContain('This undid its replacement by fair')
+  expect(await run('resume', '--topic', 'reports', '--force')).toContain('This undid its replacement by fair')
   await eventually(async () => expect(await stateOf(receipt, 'shared')).toBe('waiting'), WAIT_MS)
 })

@@ -217,7 +217,11 @@ export class QueueSetup {
     const { notes, events, logs } = this.#sides
     const lacksLogs = this.#lacks(logs)
     await Promise.all([this.#main, notes, events].map(create))
-    if (this.#lacksGroup) await this.#createGroup().catch(tolerate)
+    // A group that was replaced or deleted by force stays deleted. Jobs can still be added, and each worker emits the error.
+    if (this.#lacksGroup)
+      await this.#createGroup().catch((error: unknown) =>
+        codeOf(error) === 'START_REQUIRED' ? rejections.push(error) : tolerate(error),
+      )
     else if (this.#isGroupIncomplete) await this.#createGroupWith(GROUP_DEFAULTS).catch(tolerate)
     await this.#main.inspect()
     // If nothing has set how long the topic keeps acknowledged messages, that becomes one day. A worker without `admin`

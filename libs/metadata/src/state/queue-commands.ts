@@ -26,6 +26,7 @@ type Member = Creation['topics'][number]
 
 interface QueueLookups {
   topic(name: string): TopicInfo | undefined
+  consumer(id: number): ConsumerInfo | undefined
   consumerOfGroup(topic: string, groupName: string): ConsumerInfo | undefined
 }
 
@@ -38,11 +39,14 @@ export function topicsToCreate(state: QueueLookups, command: Creation): Readonly
   const counts = new Map<string, number>()
   for (const { topic } of topics) if (state.topic(topic) === undefined) counts.set(topic, 1)
   for (const member of topics) {
-    const { topic } = member
-    const group = state.consumerOfGroup(topic, groupName)
+    const { topic, preparedId } = member
     const change = changeFor(state, command, member)
     if (change.deadLetterRetentionMs === undefined) continue
-    const name = change.deadLetterTopic ?? group?.leases?.deadLetterTopic ?? `${topic}.dead`
+    // A replacement may have inherited its dead-letter topic.
+    const owner =
+      state.consumerOfGroup(topic, groupName) ??
+      (preparedId === undefined ? undefined : state.consumer(preparedId))
+    const name = change.deadLetterTopic ?? owner?.leases?.deadLetterTopic ?? `${topic}.dead`
     if (counts.has(name) || state.topic(name) !== undefined) continue
     // The first failure would also give it as many partitions as its source has.
     counts.set(name, Math.min(state.topic(topic)?.partitions.length ?? 1, PARTITIONS_MAX))
@@ -64,6 +68,7 @@ function changeFor(
 function lookupsOf({ topics, consumers }: ClusterTables): QueueLookups {
   return {
     topic: (name) => topics.get(name),
+    consumer: (id) => consumers.get(id),
     consumerOfGroup: (topic, groupName) => consumers.ofGroup(topic, groupName),
   }
 }

@@ -8,6 +8,7 @@ import { checkResponses } from './everything.js'
 import { checkLosses } from './losses.js'
 import { checkOrder } from './order.js'
 import { checkDense } from './replicas.js'
+import { withoutUnconfirmed } from './unconfirmed-responses.js'
 
 export interface LoadVerdict {
   readonly faults: readonly string[]
@@ -25,7 +26,8 @@ export async function checkLoad(
   acks: 'leader' | 'quorum' = 'quorum',
 ): Promise<LoadVerdict> {
   const isFinished = await load.stop()
-  const { api, topic, consumers, wrongResponses } = load
+  const { api, topic, wrongResponses, balancerCrashesMs } = load
+  const consumers = load.consumers.map((consumer) => withoutUnconfirmed(consumer, balancerCrashesMs))
   const stored = await readMessages(api, topic)
   const values = new Set(stored.map(({ value }) => value))
   const lost = new Set(

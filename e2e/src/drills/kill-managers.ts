@@ -2,10 +2,12 @@ import { delay, messageOf } from '@sluice/foundation'
 import { until } from '@sluice/foundation/testing'
 import { Command } from 'commander'
 import { checkLoad } from '../checks/load.js'
+import { withoutUnconfirmed } from '../checks/unconfirmed-responses.js'
 import { Api, type Reply } from '../harness/api.js'
 import type { Cluster, ClusterProcess, StartCluster } from '../harness/cluster.js'
 import { LocalCluster } from '../harness/local-cluster.js'
 import { BackgroundLoad } from '../workload/background-load.js'
+import { PlainReaders } from '../workload/plain-readers.js'
 import { conclude, parseDuration } from './command-line.js'
 
 export interface KillManagersOptions {
@@ -89,9 +91,11 @@ export async function runKillManagers(
     .filter(({ kind }) => kind === 'load-balancer')
     .map(({ port }) => port)
   const api = new RetryOnceApi(ports)
+  let plain: PlainReaders | undefined
   try {
     const load = await BackgroundLoad.start(api, TOPIC, { lanes: 0 })
     await load.addConsumer()
+    plain = new PlainReaders(ports, TOPIC, await api.registerConsumer(TOPIC))
     const single = { paceMs: 5, knownBy: 'message-id' } as const
     load.addLanes(3, single)
     for (const key of ['key-1', 'key-2']) load.addLanes(1, { ...single, key })
@@ -102,10 +106,13 @@ export async function runKillManagers(
       stop.abort()
       await Promise.all([registering, load.stop()])
     })
-    const { faults } = await checkLoad(load)
-    const delivered = load.consumers[0]!.events.filter(({ kind }) => kind === 'delivered').length
-    return { kills, ...api.counts, messages: load.count, delivered, faults: [...api.faults, ...faults] }
+    const verdict = await checkLoad(load)
+    const faults = [...api.faults, ...verdict.faults, ...(await plain.check(verdict.storedCount))]
+    const { events } = withoutUnconfirmed(load.consumers[0]!, load.balancerCrashesMs)
+    const delivered = events.filter(({ kind }) => kind === 'delivered').length
+    return { kills, ...api.counts, messages: load.count, delivered, faults }
   } finally {
+    await plain?.stop()
     api.close()
     await cluster.destroy()
   }
@@ -126,6 +133,7 @@ async function killSerially(
       .catch((error: unknown) => faults.push(messageOf(error)))
     const targets = ['write-manager', 'load-balancer'].map((kind) => cluster.process(kind, round % 2))
     for (const target of targets) cluster.kill(target)
+    load.balancerCrashesMs.push(performance.now())
     kills += targets.length
     await delay(everyMs / 2)
     // Wait for the restarts before the next round, so that one process of each kind is always running.
@@ -162,7 +170,9 @@ async function register(api: RetryOnceApi, stop: AbortSignal): Promise<void> {
 }
 
 export const killManagersCommand = new Command('kill-managers')
-  .description('kill write managers and load balancers, and check that one retry is enough')
+  .description(
+    'kill write managers and load balancers, and check that one retry is enough, and that a reader needs none',
+  )
   .option('--minutes <number>', 'length of the drill', parseDuration, 5)
   .option('--every <seconds>', 'time between kills', parseDuration, 10)
   .action(async ({ minutes, every }: { minutes: number; every: number }) => {

@@ -30,6 +30,8 @@ export class BackgroundLoad {
   readonly acknowledgements: Acknowledgement[] = []
   readonly wrongResponses: WrongResponse[] = []
   readonly consumers: ConsumerHistory[] = []
+  /** A drill adds the time at which it kills a load balancer. */
+  readonly balancerCrashesMs: number[] = []
   readonly #lanes: ProducerLane[] = []
   readonly #producing: Promise<void>[] = []
   readonly #consuming: Promise<void>[] = []

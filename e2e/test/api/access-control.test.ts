@@ -393,7 +393,10 @@ test('access control stays on when the cluster is started again without the flag
 test('a shared rate limit needs the consume scope and the group in each of its topics', async () => {
   const { key } = await keyFor('consume:paced*')
   await call('POST', '/topics', { body: { topic: 'paced', partitions: 1 }, key: adminKey })
-  const { body } = await call('POST', '/consumer/register', { body: { topic: 'paced', group: 'g' }, key })
+  const { body } = await call('POST', '/consumer/register', {
+    body: { topic: 'paced', group: 'g', ack: 'auto' },
+    key,
+  })
   const fields = { topic: 'paced', consumer_id: body['consumer_id'], per_second: 0.001 }
   const take = async (more: object): Promise<unknown> =>
     (await call('POST', '/consumer/permits', { body: { ...fields, ...more }, key })).body

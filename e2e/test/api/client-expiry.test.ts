@@ -141,7 +141,7 @@ test('implicit registrations expire, and their programs continue', async () => {
 test('at the registration limit, the library and groups work, and pruning makes room', async () => {
   const { api } = cluster
   const topic = 'full'
-  const group = { topic, group: 'billing' }
+  const group = { topic, group: 'billing', ack: 'auto' }
   await api.registerProducer('bystander')
   await api.registerProducer(topic)
   await api.must('POST', '/consumer/register', group)

@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals'
 import { checkConsumers } from '../../src/checks/consumers.js'
 import { checkCopies } from '../../src/checks/copies.js'
 import { checkEmptiness } from '../../src/checks/emptiness.js'
+import { withoutUnconfirmed } from '../../src/checks/unconfirmed-responses.js'
 import { checkEverything } from '../../src/checks/everything.js'
 import { checkLeases } from '../../src/checks/leases.js'
 import { checkLosses } from '../../src/checks/losses.js'
@@ -192,6 +193,22 @@ describe('consumers', () => {
     ...events: readonly ReturnType<typeof delivered>[]
   ): readonly string[] =>
     checks(checkConsumers({ consumers: [consumer(ack, events)], sent: THREE }, contents(STORED)))
+
+  test('a redelivery is permitted only of a response near a crash, and only after the timeout', () => {
+    const checkAfter = (crashMs: number, repeatMs: number): readonly string[] => {
+      const events = [
+        [0, 5000],
+        [1, 9000],
+        [0, repeatMs],
+        [2, 30_000],
+      ].map(([offset, atMs]) => ({ ...delivered(offset!), atMs: atMs! }))
+      const consumers = [withoutUnconfirmed(consumer('auto', events), [crashMs])]
+      return checks(checkConsumers({ consumers, sent: THREE }, contents(STORED)))
+    }
+    expect(checkAfter(5050, 21_000)).toEqual([])
+    expect(checkAfter(5050, 10_000)).toEqual(['consumer-went-back'])
+    expect(checkAfter(8000, 21_000)).toEqual(['consumer-went-back'])
+  })
 
   test('a position that goes back', () => {
     expect(check('auto', delivered(0), delivered(1), delivered(1), delivered(2))).toEqual([

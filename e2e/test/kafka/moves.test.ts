@@ -75,7 +75,11 @@ async function consume(options: ConsumerOptions, topic = 'orders'): Promise<numb
 }
 
 async function createGroup(group: string): Promise<void> {
-  const { consumer_id } = await cluster.api.must('POST', '/consumer/register', { topic: 'orders', group })
+  const { consumer_id } = await cluster.api.must('POST', '/consumer/register', {
+    topic: 'orders',
+    group,
+    ack: 'auto',
+  })
   await cluster.api.must('POST', '/consumer/consume', { topic: 'orders', consumer_id })
 }
 

@@ -77,6 +77,7 @@ async function consumeAll(sluice: Sluice, topic_name: string, mode: object): Pro
   const { consumer_id } = await sluice.request('POST', '/consumer/register', {
     topic_name,
     group: randomId(8),
+    ack: 'auto',
     ...mode,
   })
   const post = (route: string, body: object) =>

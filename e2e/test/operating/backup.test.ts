@@ -97,7 +97,12 @@ interface Reader {
 }
 
 async function register(group: string, more: object = {}): Promise<Reader> {
-  const { consumer_id: id } = await must('POST', '/consumer/register', { topic_name: TOPIC, group, ...more })
+  const { consumer_id: id } = await must('POST', '/consumer/register', {
+    topic_name: TOPIC,
+    group,
+    ack: 'auto',
+    ...more,
+  })
   return {
     id: id as number,
     read: async (count) => {

@@ -75,7 +75,7 @@ test('at the partition limit, a new topic is rejected until another is deleted',
 })
 
 test('at the group limit, members still join, and a rejected group leaves no registration', async () => {
-  const join = (group: string) => send('POST', '/consumer/register', { topic: 'orders', group })
+  const join = (group: string) => send('POST', '/consumer/register', { topic: 'orders', group, ack: 'auto' })
   for (const group of ['a', 'b', 'c', 'a']) expect(await join(group)).toMatchObject(SUCCESS)
   expect(await join('d')).toMatchObject({ code: 'GROUP_LIMIT' })
   expect(await pagesOf('/groups', 'groups')).toMatchObject([

@@ -129,7 +129,15 @@ export {
 export type { ScheduledIdRequest } from './api/shared/scheduled.js'
 export { checkDueTime, dueTimeOf } from './parsers/delay.js'
 export { callRpc, type PartitionRpc, type Rpc } from './calls/define-rpc.js'
-export { deliveryReceipt, type DeliveryReceipt } from './calls/delivery-receipt.js'
+export {
+  confirmationBatch,
+  type ConfirmationBatch,
+  CONFIRMATIONS_PER_BATCH,
+  deliveryReceipt,
+  type DeliveryReceipt,
+  failedConfirmations,
+  PENDING_TIMEOUT_MS,
+} from './calls/delivery-receipt.js'
 export type {
   BackupBatchesHead,
   BackupChunk,
@@ -141,6 +149,7 @@ export type {
 } from './rpc/copies.js'
 export { COMMIT_PAUSE_MS_MAX } from './rpc/transaction-admin.js'
 export type {
+  ConfirmRequest,
   FetchRequest,
   FetchResponse,
   IsEmptyRequest,

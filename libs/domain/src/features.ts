@@ -118,6 +118,8 @@ export const FEATURE_LEVELS = {
   sharedDelays: 12,
   /** The limits that a topic has copied from the cluster keep unfinished and failed jobs, and no dead-letter topic has any. */
   inheritedLimits: 12,
+  /** With `ack: auto`, a delivery is pending until its response has been sent, and a new group must name its `ack`. */
+  pendingDeliveries: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

@@ -5,6 +5,7 @@ import {
   ADMISSION_LIMITS,
   BrowserGuard,
   ClockSync,
+  Confirmations,
   describeClock,
   LISTEN_BACKLOG,
   Metrics,
@@ -26,6 +27,7 @@ import { Forwarder } from './forwarding/forwarder.js'
 import { buildHttp } from './http/http.js'
 import type { ManagerGroup } from './managers/manager-group.js'
 import { openManagers } from './open-managers.js'
+import { confirmThrough } from './forwarding/relayed-confirmations.js'
 import { RequestIds } from './forwarding/request-id.js'
 import { StreamForwarder } from './forwarding/stream-forwarder.js'
 import { Undelivered } from './forwarding/undelivered.js'
@@ -69,6 +71,8 @@ export async function startLoadBalancer(
       logger,
     )
     closers.add('undelivered responses', () => undelivered.close())
+    const confirmations = new Confirmations(confirmThrough(readManagers), logger)
+    closers.add('confirmations', () => confirmations.close())
     const identities = new RequestIdentities({ requestIds, requestIdRepeats })
     const encode = config.gzip ? gzipIfAccepted : identity
     const streams = new StreamForwarder()
@@ -77,6 +81,7 @@ export async function startLoadBalancer(
       attemptClock,
       identities,
       undelivered,
+      confirmations,
       encode,
       requests: metrics.requests,
       tracing,
@@ -89,6 +94,7 @@ export async function startLoadBalancer(
       access,
       budget,
       undelivered,
+      confirmations,
       requestIds,
       requests: metrics.requests,
       bodyBytesMax: config.bodyBytesMax,

@@ -5,6 +5,7 @@ import { expect } from '@jest/globals'
 import {
   BINARY_BODY_TYPE,
   encodeJson,
+  ManagerHeader,
   type RelayedRequest,
   type RelayedResponse,
   splitBinaryBody,
@@ -27,15 +28,18 @@ interface Received extends RelayedRequest {
 /** The offset in the manager's produce response, which tells a client how its request arrived. */
 export const Offset = { HTTP: 0, CONNECTION: 1 } as const
 export const RECEIPT = 'receipt'
+const LARGE_BYTES = 14_000_000
 
 /**
  * A load balancer in front of one scripted manager that accepts relayed requests. The manager holds a request whose
- * body contains `hold` until the test releases it.
+ * body contains `hold` until the test releases it. With `pending`, the response must be confirmed, and with `large`, it exceeds a socket's buffers.
  */
 export class RelayWorld {
   readonly requests: Received[] = []
   /** The receipts of the responses that were reported as undelivered. */
   readonly requeued: string[] = []
+  /** The receipts of the responses that were confirmed as sent. */
+  readonly confirmed: string[] = []
   readonly #closers = new Closers()
   readonly #ca: string | undefined
   readonly #agent: Agent
@@ -44,6 +48,10 @@ export class RelayWorld {
     nodeId: 'manager-1',
     handle: (request, caller) => this.#handle(request, caller),
     undelivered: (receipt) => void this.requeued.push(asBuffer(receipt).toString()),
+    confirm: ({ isSent, receipts }) => {
+      if (isSent) this.confirmed.push(...receipts.map((receipt) => asBuffer(receipt).toString()))
+      return Promise.resolve([])
+    },
   })
 
   /** @param ca the certificate to trust, if the load balancer uses TLS */
@@ -105,11 +113,13 @@ export class RelayWorld {
 
   async #start(env: Record<string, string>): Promise<void> {
     const messages = [{ partition: 't.1', offset: Offset.HTTP, timestamp: 0 }]
-    const http = createServer((_request, response) =>
+    const http = createServer((request, response) => {
+      if (request.headers[ManagerHeader.CONFIRMS] === '1' && request.url!.includes('pending'))
+        response.setHeader(ManagerHeader.RECEIPT, btoa(RECEIPT))
       response
         .setHeader('content-type', 'application/json')
-        .end(JSON.stringify({ status: 'success', producer_id: 1, messages })),
-    )
+        .end(JSON.stringify({ status: 'success', producer_id: 1, messages }))
+    })
     this.#relay.attach(http)
     await once(http.listen(0, '127.0.0.1'), 'listening')
     this.#closers.add('manager', async () => {
@@ -160,9 +170,16 @@ export class RelayWorld {
     const response = { status: 200, isProblem: false, headers: [], receipt }
     const { messages = [] } = JSON.parse(splitBinaryBody(body).json.toString()) as { messages?: unknown[] }
     const place = { partition: 't.1', offset: isBinary ? Offset.CONNECTION : Offset.HTTP, timestamp: 0 }
+    const padding = body.includes('large') ? 'x'.repeat(LARGE_BYTES) : undefined
     return {
       ...response,
-      body: encodeJson({ status: 'success', path: request.path, messages: messages.map(() => place) }),
+      isPending: body.includes('pending') ? request.confirms : undefined,
+      body: encodeJson({
+        status: 'success',
+        path: request.path,
+        messages: messages.map(() => place),
+        padding,
+      }),
     }
   }
 }

@@ -30,7 +30,7 @@ export {
   encodeRequeueRange,
   joinCompactCursors,
 } from './entries/compact-cursors.js'
-export { isBlank, REMEMBERED_DELIVERIES_MAX, type Unread } from './consumer/cursor.js'
+export { isBlank, PENDING_DELIVERIES_MAX, REMEMBERED_DELIVERIES_MAX, type Unread } from './consumer/cursor.js'
 export type { ConsumerOutcome } from './consumer/consumer.js'
 export type { CursorOperation, FirstCursorOperation } from './consumer/cursor-operation.js'
 export {

@@ -2,7 +2,14 @@ import { type DedupEntry, type KeyOutcome, SCHEDULER_SOURCE, type SourcePosition
 import { invariant, TurnoverMap } from '@sluice/foundation'
 import { Consumer } from './consumer/consumer.js'
 import type { CursorOperation } from './consumer/cursor-operation.js'
-import { blankCursor, deliveryOf, type Unread, unreadOf } from './consumer/cursor.js'
+import {
+  blankCursor,
+  deliveryOf,
+  PENDING_DELIVERIES_MAX,
+  pendingOf,
+  type Unread,
+  unreadOf,
+} from './consumer/cursor.js'
 import { ConsumerLeases } from './consumer/consumer-leases.js'
 import { countOf } from './consumer/lease.js'
 import {
@@ -291,9 +298,25 @@ export class LeaderProjection {
     return unreadOf(this.#consumer(consumerId)?.row, this.#logStart)
   }
 
-  /** Returns the offset of the oldest retained message that a consumer has not received, or has not acknowledged. */
+  /** Returns the offset of the oldest retained message that a consumer may not have received, or has not acknowledged. */
   firstUnfinished(consumerId: number): number {
-    return this.#consumer(consumerId)?.unread(this.#logStart).from ?? this.#logStart
+    const consumer = this.#consumer(consumerId)
+    let first = consumer?.unread(this.#logStart).from ?? this.#logStart
+    for (const { pending, from, to } of consumer?.row.grants ?? [])
+      if (pending === true && to > this.#logStart) first = Math.min(first, Math.max(from, this.#logStart))
+    return first
+  }
+
+  /** Returns the deliveries whose responses are not confirmed as sent, oldest first. */
+  pendingDeliveries(consumerId: number): readonly CursorDelivery[] {
+    return pendingOf(this.#consumer(consumerId)?.row)
+  }
+
+  hasRoomForPending(consumerId: number): boolean {
+    const row = this.#consumer(consumerId)?.row
+    return (
+      (row?.grants.length ?? 0) < PENDING_DELIVERIES_MAX || pendingOf(row).length < PENDING_DELIVERIES_MAX
+    )
   }
 
   /** The lowest offset of any redrive or seek in this term, or `Infinity`. */

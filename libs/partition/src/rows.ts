@@ -15,6 +15,8 @@ export interface CursorDelivery {
   readonly skipped?: number
   /** The attempt that sends the messages to the client. Only it or a later one may requeue them; if absent, none may. */
   readonly holder?: number
+  /** Set until the response is confirmed as sent. It implies `holder`, and the delivery is never evicted meanwhile. */
+  readonly pending?: true
   /** Set if the messages were requeued. */
   readonly released?: true
   /** Implies `released`. */
@@ -29,7 +31,7 @@ export interface CursorRow {
   readonly consumerId: number
   /** The first offset that has never been delivered. Requeued messages lie before it, and are delivered first. */
   readonly cursor: number
-  /** The most recent deliveries, oldest first, and the requeued ranges. */
+  /** The pending and the most recent deliveries, oldest first, and the requeued ranges. */
   readonly grants: readonly CursorDelivery[]
   /** All leases in a snapshot, and only the changed ones in a flush. */
   readonly leases?: readonly Lease[]

@@ -230,6 +230,11 @@ export class PartitionState {
     return this.#consumers.leasing
   }
 
+  /** The consumers that have pending deliveries, by id. */
+  get pendingConsumers(): ReadonlyMap<number, Consumer> {
+    return this.#consumers.withPending
+  }
+
   /** The consumers that have outcomes, or jobs that are being cancelled, by id. */
   get jobConsumers(): ReadonlyMap<number, Consumer> {
     return this.#consumers.withJobs

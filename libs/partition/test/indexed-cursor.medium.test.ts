@@ -26,7 +26,7 @@ test('a consumer remembers its newest 64 deliveries, even if their hashes collid
   const row = afterDeliveries(100)
   for (let n = 0; n < 200; n++)
     expect(deliveryOf(row, idOf(n))?.from).toBe(n >= 36 && n < 100 ? n : undefined)
-  expect(moveCursor(row, deliver(row, 100), 0).forgotten).toMatchObject({ requestId: idOf(36) })
+  expect(moveCursor(row, deliver(row, 100), 0).forgotten).toMatchObject([{ requestId: idOf(36) }])
 })
 
 test('a row is stored without its hashes, and an operation does not mutate the previous row', () => {

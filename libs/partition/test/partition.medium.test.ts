@@ -394,7 +394,7 @@ describe('undelivered messages', () => {
 
   test('can be requeued even if an older version delivered them', () => {
     // An entry of kind 2 has no attempt numbers.
-    const fields = `01000000${deliver(1, 1, 0, 4).requestId}00000000000000000000000000001040`
+    const fields = `01000000${requestId(1)}00000000000000000000000000001040`
     const without = Buffer.from(`020100000001${fields}`, 'hex')
     const state = new PartitionState()
     append(state, 1, { base: 0, count: 10 })

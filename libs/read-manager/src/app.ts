@@ -8,12 +8,14 @@ import {
 } from '@sluice/broker-client'
 import { AttemptClock, deliveryReceipt } from '@sluice/contracts'
 import { topicLineageOf } from '@sluice/metadata'
+import { Confirmations } from '@sluice/service'
 import { READ_MANAGER, type ReadManagerConfig } from './config.js'
 import { TopicBrowser } from './browse/topic-browser.js'
 import { ConsumerDirectory } from './consumer-directory.js'
 import { ConsumeService } from './consume-service.js'
 import { DeliveryCounts } from './consume/delivery-counts.js'
 import { LongPoll } from './consume/long-poll.js'
+import { confirmInPartitions } from './consume/partition-confirmations.js'
 import { PartitionWatch } from './consume/partition-watch.js'
 import { relayedConsume } from './relayed-consume.js'
 import { Requeues } from './consume/requeues.js'
@@ -71,6 +73,9 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const attemptClock = new AttemptClock(clock)
   const requeues = new Requeues({ partitions, attemptClock, clock, logger })
   closers.add('requeues', () => requeues.close())
+  const confirm = confirmInPartitions(partitions)
+  const confirmations = new Confirmations(confirm, logger)
+  closers.add('confirmations', () => confirmations.close())
   const directory = new ConsumerDirectory(metadata)
   const counts = new DeliveryCounts()
   counts.describe(metrics)
@@ -103,6 +108,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     permits: new RatePermits({ directory, leaseClient, timeoutMs: partitionTimeoutMs }),
     watch,
     requeues,
+    confirmations,
     attemptClock,
     deadLetters,
     members,
@@ -137,8 +143,10 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
       sweep.start()
       stats.start()
     },
-    relayedRoutes: relayedConsume(consumeService, { settlement, offsets }),
+    relayedRoutes: relayedConsume(consumeService, confirmations, { settlement, offsets }),
     undelivered: (receipt) => consumeService.undelivered(deliveryReceipt.decode(receipt)),
+    confirm: ({ isSent, receipts }) =>
+      confirm({ isSent, receipts: receipts.map((receipt) => deliveryReceipt.decode(receipt)) }),
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     attemptClock,
@@ -155,6 +163,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
       addRoutes(app, {
         browser: new TopicBrowser(shared),
         consumeService,
+        confirmations,
         offsets,
         groups,
         queues: new Queues({ ...shared, offsets, groups, namesakes, takeovers }),

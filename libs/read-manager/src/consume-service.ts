@@ -131,9 +131,9 @@ export class ConsumeService {
         // The code that sends the response checks whether the client has disconnected, so that state must be current.
         await caller.isThere()
         counts.delivered(messages.count, messages.sizeBytes)
-        const { receipt, heldMs, leased } = delivery
+        const { receipt, isPending, heldMs, leased } = delivery
         const waitedMs = Math.max(elapsedMs - (leased?.pushAgeMs ?? 0), 0)
-        return { consumer, messages, skipped, waitedMs, receipt, heldMs, leased }
+        return { consumer, messages, skipped, waitedMs, receipt, isPending, heldMs, leased }
       }
       // A subscription that failed would probably fail again at once.
       const hasFailed = (pushed?.inDoubt.size ?? 0) > 0

@@ -9,6 +9,7 @@ import {
   BrokerError,
   type ConsumerId,
   type GroupSettingsChange,
+  hadFeature,
   type TopicName,
   withFirstDelay,
 } from '@sluice/domain'
@@ -265,6 +266,8 @@ export class ConsumerGroups {
 
   async #start(registration: GroupRegistration): Promise<[ConsumerInfo, Warnings]> {
     const { start } = registration
+    if (registration.omitsAck && hadFeature(this.#metadata.state.settings.featureLevel, 'pendingDeliveries'))
+      throw ackRequired(registration)
     if (start === undefined)
       return Promise.all([this.#create(registration), this.#namesakes.replayWarnings(registration)])
     if (start.kind === 'group') return [await this.#takeOver(registration, start.groupName), []]
@@ -392,6 +395,14 @@ function partlyChanged(
 function fixedAdvice({ groupName, ack }: ConsumerInfo, setting: string): string {
   if (ack !== 'each') return "This setting cannot change. Use the group's value or another group name."
   return `A group's ${setting} cannot change. To switch without running finished jobs again, use a new group name with from: { group: '${groupName!}' } (CLI: --from group:${groupName!}, HTTP and Python: "start": {"group": "${groupName!}"}).`
+}
+
+function ackRequired({ groupName, topic }: GroupRegistration): BrokerError {
+  return new BrokerError(
+    'INVALID_REQUEST',
+    `Group ${groupName} of topic ${topic} does not exist, and a new group must name its ack mode. Send "ack": "each" to have a message redelivered until a member acknowledges it. With "ack": "auto", a member that crashes loses the messages that it has received.`,
+    { field: 'ack', outcome: 'no' },
+  )
 }
 
 function ackMismatch(consumer: ConsumerInfo, asked: ConsumerInfo['ack']): BrokerError {

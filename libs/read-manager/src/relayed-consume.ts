@@ -2,22 +2,28 @@ import {
   API,
   BINARY_BODY_TYPE,
   deliveryReceipt,
+  type DeliveryReceipt,
   encodeJson,
   type Operation,
   parseConsumeRequest,
 } from '@sluice/contracts'
 import { arrivalsSeen } from '@sluice/foundation'
-import type { RelayedRoute } from '@sluice/service'
+import type { Confirmations, RelayedRoute } from '@sluice/service'
 import { consumeResponse } from './consume-response.js'
 import type { ConsumeService } from './consume-service.js'
 import { type SettlementParts, settlementHandlers } from './settlement-handlers.js'
 
 export function relayedConsume(
   consumeService: ConsumeService,
+  confirmations: Pick<Confirmations<DeliveryReceipt>, 'sent'>,
   parts: SettlementParts,
 ): ReadonlyMap<string, RelayedRoute> {
   const handlers = settlementHandlers(parts)
-  const consume: RelayedRoute = async (input, { requestId, isRetry, attempt, contentType }, caller) => {
+  const consume: RelayedRoute = async (
+    input,
+    { requestId, isRetry, attempt, contentType, confirms },
+    caller,
+  ) => {
     const request = parseConsumeRequest(input)
     const delivery = await consumeService.consume({
       consumerId: request.consumerId,
@@ -41,7 +47,15 @@ export function relayedConsume(
     const body = [consumeResponse(request, delivery), ...delivery.messages.values]
     const { receipt, leased } = delivery
     if (receipt === undefined) return { body }
-    return { body, receipt: deliveryReceipt.encode(receipt), isLeased: leased && true }
+    const isPending = delivery.isPending === true
+    // An older load balancer does not report when it has sent the response.
+    if (isPending && confirms !== true && !caller.gone) confirmations.sent(receipt)
+    return {
+      body,
+      receipt: deliveryReceipt.encode(receipt),
+      isLeased: leased && true,
+      isPending: isPending ? confirms : undefined,
+    }
   }
   return new Map([
     routeOf(API.acknowledge, handlers.acknowledge),

@@ -2,6 +2,9 @@ import { askerOf, type Caller, callerOf as keyHolderOf, type GuardedStreams, tas
 import {
   API,
   creationCursor,
+  deliveryReceipt,
+  type DeliveryReceipt,
+  ManagerHeader,
   pageOf,
   clientHostOf,
   type MembersResponse,
@@ -10,7 +13,7 @@ import {
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError, filterOf, type GroupSettingsChange } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf } from '@sluice/metadata'
-import { abandonmentOf, serve } from '@sluice/service'
+import { abandonmentOf, type Confirmations, serve } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { checkScope } from './check-scope.js'
 import { consumeResponse } from './consume-response.js'
@@ -35,6 +38,7 @@ import type { MessageStreams } from './stream/message-streams.js'
 
 export interface RouteParts {
   readonly consumeService: ConsumeService
+  readonly confirmations: Pick<Confirmations<DeliveryReceipt>, 'responding'>
   readonly offsets: ConsumerOffsets
   readonly groups: ConsumerGroups
   readonly queues: Queues
@@ -92,7 +96,7 @@ function addStatsRoutes(app: FastifyInstance, { stats, kafkaGroups }: RouteParts
 
 function addConsumeRoutes(
   app: FastifyInstance,
-  { consumeService, offsets, groups, directory, clusterId, lineage }: RouteParts,
+  { consumeService, confirmations, offsets, groups, directory, clusterId, lineage }: RouteParts,
 ): void {
   serve(app, API.registerConsumer, async (registration, http) => {
     const { topic, topicField, groupName, ack, settings } = registration
@@ -141,8 +145,14 @@ function addConsumeRoutes(
         ...requestFactsOf(http),
         caller,
       })
-      if (caller.gone) consumeService.undelivered(delivery.receipt)
-      return consumeResponse(request, delivery)
+      const { receipt, isPending } = delivery
+      if (caller.gone) consumeService.undelivered(receipt)
+      const response = consumeResponse(request, delivery)
+      if (receipt === undefined || isPending !== true || caller.gone) return response
+      if (http.headers[ManagerHeader.CONFIRMS] === '1')
+        reply.header(ManagerHeader.RECEIPT, deliveryReceipt.encode(receipt).toBase64())
+      else confirmations.responding(receipt, reply.raw)
+      return response
     })
 }
 

@@ -39,8 +39,15 @@ function fail(): never {
 }
 
 const join = async (more: object = {}, manager = running) =>
-  (await manager.request('POST', '/consumer/register', { topic: 'A', group: 'g', start: 'kafka', ...more }))
-    .body
+  (
+    await manager.request('POST', '/consumer/register', {
+      topic: 'A',
+      group: 'g',
+      ack: 'auto',
+      start: 'kafka',
+      ...more,
+    })
+  ).body
 
 async function received(joined: Record<string, unknown>): Promise<string[]> {
   const { body } = await running.consume(Number(joined['consumer_id']), 'A', { max_messages: 10 })

@@ -1,5 +1,8 @@
 import {
   type AttemptClock,
+  confirmationBatch,
+  type ConfirmationBatch,
+  failedConfirmations,
   type ProcessReport,
   decodeRelayedResponse,
   encodeRelayedRequest,
@@ -27,6 +30,7 @@ export interface RelayLinkOptions {
 }
 
 const UNDELIVERED_TIMEOUT_MS = 5000
+const CONFIRM_TIMEOUT_MS = 3000
 const EXCHANGE_TIMEOUT_MS = 5000
 
 /**
@@ -102,6 +106,17 @@ export class RelayLink {
    */
   async undelivered(receipt: Uint8Array): Promise<void> {
     await this.#link.request(RelayMethod.UNDELIVERED, receipt, { timeoutMs: UNDELIVERED_TIMEOUT_MS })
+  }
+
+  /**
+   * Confirms or renews pending deliveries, and returns the indexes of the receipts that must be retried.
+   * @throws RpcError
+   */
+  async confirm(batch: ConfirmationBatch): Promise<readonly number[]> {
+    const payload = confirmationBatch.encode(batch)
+    return failedConfirmations.decode(
+      await this.#link.request(RelayMethod.CONFIRM, payload, { timeoutMs: CONFIRM_TIMEOUT_MS }),
+    )
   }
 
   close(): Promise<void> {

@@ -12,6 +12,8 @@ export const RelayMethod = {
    * A health check. A payload of the byte 1 also asks for the `ClusterView`. The load balancer's `AttemptClock` can follow the second byte, as a double.
    */
   HEALTH: 5,
+  /** Confirms or renews pending deliveries. The payload is a `confirmationBatch`, and the response `failedConfirmations`. */
+  CONFIRM: 6,
   /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. */
   PROCESS_REPORTS: 250,
 } as const

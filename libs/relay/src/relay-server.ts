@@ -1,6 +1,9 @@
 import type { Server } from 'node:http'
 import {
   type AttemptClock,
+  confirmationBatch,
+  type ConfirmationBatch,
+  failedConfirmations,
   type ProcessReport,
   decodeRelayedRequest,
   encodeJson,
@@ -34,6 +37,8 @@ export interface RelayServerOptions {
   readonly handle: RelayHandler
   /** Called when a consume response did not reach its client. `receipt` identifies the messages to requeue. */
   readonly undelivered: (receipt: Uint8Array) => void
+  /** Confirms or renews pending deliveries, and returns the indexes of the receipts that must be retried. */
+  readonly confirm?: ((batch: ConfirmationBatch) => Promise<readonly number[]>) | undefined
   /** Called with the number of managers, including this one, among which a load balancer distributes requests. */
   readonly onManagerCount?: (count: number) => void
   readonly onProcessReports?: ((reports: readonly ProcessReport[]) => void) | undefined
@@ -134,6 +139,10 @@ export class RelayServer {
       const details = payload[1] === 1 && { reachableCount: this.#options.countReachable?.(), time, attempt }
       return encodeHealth({ isReady: isReady && !this.#isClosing, hasAccessControl, cluster, ...details })
     }
+    if (method === RelayMethod.CONFIRM && this.#options.confirm !== undefined)
+      return this.#options
+        .confirm(confirmationBatch.decode(payload))
+        .then((failed) => failedConfirmations.encode(failed))
     if (method !== RelayMethod.UNDELIVERED)
       throw new Error(`this version does not support relay method ${method}`)
     this.#options.undelivered(payload)
@@ -156,7 +165,7 @@ export class RelayServer {
       const response = await this.#options.handle(request, caller)
       if (!caller.gone || response.receipt.length === 0) return encodeRelayedResponse(response)
       this.#options.undelivered(response.receipt)
-      return encodeRelayedResponse({ ...response, receipt: NO_RECEIPT })
+      return encodeRelayedResponse({ ...response, receipt: NO_RECEIPT, isPending: undefined })
     } finally {
       callers.delete(request.attempt)
       if (--this.#inFlight === 0 && this.#isClosing) this.#drained.resolve(undefined)

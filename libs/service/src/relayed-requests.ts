@@ -27,6 +27,7 @@ interface RelayedSuccess {
    */
   readonly receipt?: Uint8Array
   readonly isLeased?: RelayedResponse['isLeased']
+  readonly isPending?: RelayedResponse['isPending']
 }
 
 /**
@@ -92,9 +93,18 @@ export function relayedRequests(
       noteActivity(counts.name)
       const keyName = authorize(input)
       parts.tracing?.current?.describe(attributesOfInput(input, request.topic))
-      const { body, receipt = NO_RECEIPT, isLeased } = await route(input, request, caller, keyName)
+      const { body, receipt = NO_RECEIPT, isLeased, isPending } = await route(input, request, caller, keyName)
       counts.responded(200, secondsSince(startedMs))
-      return { status: 200, isProblem: false, isBinary: isBinary(request), headers, receipt, isLeased, body }
+      return {
+        status: 200,
+        isProblem: false,
+        isBinary: isBinary(request),
+        headers,
+        receipt,
+        isLeased,
+        isPending,
+        body,
+      }
     } catch (error) {
       // The client has disconnected, so the error is neither logged nor counted as a failure.
       if (caller.gone && error instanceof BrokerError) {

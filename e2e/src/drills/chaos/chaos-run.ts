@@ -1,6 +1,7 @@
 import { delay, messageOf, type Random } from '@sluice/foundation'
 import { checkEverything } from '../../checks/everything.js'
 import { withoutRequeued } from '../../checks/reset-responses.js'
+import { withoutUnconfirmed } from '../../checks/unconfirmed-responses.js'
 import type { FaultSpan } from '../../checks/produce-gap.js'
 import type { Violation } from '../../workload/history.js'
 import type { Pacer } from '../../workload/pacer.js'
@@ -99,8 +100,9 @@ export class ChaosRun {
       say('reading every replica')
       const contents = await drain(cluster)
       const history = workload.history()
+      const { clientResetsMs, balancerCrashesMs } = this.#parts.worker
       const consumers = history.consumers.map((one) =>
-        withoutRequeued(one, this.#parts.worker.clientResetsMs),
+        withoutUnconfirmed(withoutRequeued(one, clientResetsMs), balancerCrashesMs),
       )
       violations.push(
         ...checkEverything({ ...history, consumers }, contents, REPLICATION_FACTOR, this.#spans),

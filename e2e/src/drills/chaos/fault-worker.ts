@@ -23,6 +23,8 @@ const LEAP_MS = 60_000
 export class FaultWorker {
   /** The times at which the clients' connections to a running load balancer were reset. */
   readonly clientResetsMs: number[] = []
+  /** The times at which a load balancer was killed. */
+  readonly balancerCrashesMs: number[] = []
   readonly #cluster: ChaosCluster
   readonly #note: (text: string) => void
 
@@ -61,8 +63,10 @@ export class FaultWorker {
       case 'kill-read-manager':
         return this.#kill('read-manager', targets)
       case 'kill-load-balancer':
+        this.balancerCrashesMs.push(performance.now())
         return this.#kill('load-balancer', targets)
       case 'kill-front':
+        this.balancerCrashesMs.push(performance.now())
         await Promise.all(FRONT_KINDS.map((front) => this.#kill(front, COPY_IDS)))
         return () => Promise.resolve()
       case 'pause-write-manager':

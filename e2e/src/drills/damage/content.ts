@@ -57,7 +57,11 @@ export async function writeRound(cluster: ClusterClients, number: number, dueAt:
   // A message with an id is fenced in the partition that it would have had before the topic shrank.
   for (let n = 0; n < 24; n++)
     await sluice.publish('shrunk', `message ${number}.${n}`, { id: `${number}-${n}` })
-  const reader = await sluice.request('POST', '/consumer/register', { topic: 'events', group: 'readers' })
+  const reader = await sluice.request('POST', '/consumer/register', {
+    topic: 'events',
+    group: 'readers',
+    ack: 'auto',
+  })
   const readerId = reader['consumer_id'] as number
   await sluice.request('POST', '/consumer/consume', {
     consumer_id: readerId,

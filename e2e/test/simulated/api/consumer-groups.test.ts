@@ -21,7 +21,7 @@ async function createTopic(topic: string) {
     })
   await publish(1, 'a', 'b', 'c')
   const join = async (fields: object = {}): Promise<Fields> =>
-    (await api.post('/consumer/register', { topic, group: topic, ...fields })).body
+    (await api.post('/consumer/register', { topic, group: topic, ack: 'auto', ...fields })).body
   const post = async (action: string, { consumer_id }: Fields, fields: object = {}): Promise<Fields> =>
     (await api.post(`/consumer/${action}`, { consumer_id, topic, ...fields })).body
   const take = async (member: Fields, fields: object = {}): Promise<readonly Fields[]> =>
@@ -106,7 +106,7 @@ test('a member changes the settings that it names, inherits the others, and keep
 test('a setting that cannot change, or does not fit the group, is rejected and changes nothing', async () => {
   const { join } = await createTopic('fixed')
   const { settings } = await join({ ack: 'each' })
-  expect(await join()).toMatchObject({ code: 'GROUP_MISMATCH', field: 'ack' })
+  expect(await join({ ack: undefined })).toMatchObject({ code: 'GROUP_MISMATCH', field: 'ack' })
   for (const [fields, code, field] of [
     [{ order: 'key' }, 'GROUP_MISMATCH', 'order'],
     [{ window_ms: 50 }, 'INVALID_REQUEST', 'window_ms'],

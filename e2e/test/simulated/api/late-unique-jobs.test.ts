@@ -141,7 +141,7 @@ describe('a unique job in the topic', () => {
 
   test('keeps its key for a group without per-message acknowledgement, which still receives it', async () => {
     const topic = await newTopic()
-    await sluice.request('POST', '/consumer/register', { topic, group: 'workers' })
+    await sluice.request('POST', '/consumer/register', { topic, group: 'workers', ack: 'auto' })
     await sluice.publish(topic, 'late', { ...UNIQUE, expiresAt: LONG_AGO })
     expect(await isDuplicate(topic)).toBe(true)
   })

@@ -350,7 +350,7 @@ describe('a cluster with access control', () => {
         const [free, reserved, used] = [`free-${protocol}`, `reserved-${protocol}`, `used-${protocol}`]
         for (const scope of ['view', 'publish:*'])
           expect(await join(await connect(free, scope), free)).toBe(denied)
-        await post('/consumer/register', { topic: 'payroll', group: reserved })
+        await post('/consumer/register', { topic: 'payroll', group: reserved, ack: 'auto' })
         const owner = await connect(used, 'consume:payroll')
         const topics = [{ name: 'payroll', partitions: [{ partitionIndex: 0, committedOffset: 0 }] }]
         await owner.send(OFFSET_COMMIT, 8, { groupId: used, topics })

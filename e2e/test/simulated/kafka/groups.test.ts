@@ -161,7 +161,7 @@ describe('a cluster of three brokers', () => {
     const topic = 'twin'
     const publish = await createTopic(topic)
     await publish(0, 'a', 'b', 'c')
-    await api.must('POST', '/consumer/register', { topic, group: topic })
+    await api.must('POST', '/consumer/register', { topic, group: topic, ack: 'auto' })
     const clients = open()
     const { consumer } = await clients.join(topic, topic)
     const admin = await clients.admin()
@@ -405,15 +405,16 @@ describe('a cluster with access control', () => {
     const denied = ErrorCode.GROUP_AUTHORIZATION_FAILED
     const owner = await connectFor('payments')
     const narrow = await connectFor('sandbox')
-    for (const topic of ['payments', 'sandbox']) await post('/consumer/register', { topic, group: 'billing' })
+    for (const topic of ['payments', 'sandbox'])
+      await post('/consumer/register', { topic, group: 'billing', ack: 'auto' })
     await expectCommit(narrow, 'billing', 'sandbox', denied)
     await join(owner, 'billing', 'payments')
 
     await expectCommit(owner, 'moved', 'payments', ErrorCode.NONE)
-    await post('/consumer/register', { topic: 'sandbox', group: 'moved' })
+    await post('/consumer/register', { topic: 'sandbox', group: 'moved', ack: 'auto' })
     await post('/kafka-groups/moved/seek', { topic_name: 'payments', to: 'earliest' })
     expect(
-      await post('/consumer/register', { topic: 'payments', group: 'moved', start: 'kafka' }),
+      await post('/consumer/register', { topic: 'payments', group: 'moved', ack: 'auto', start: 'kafka' }),
     ).toMatchObject({ status: 'success' })
     expect(await send('DELETE', '/kafka-groups/moved')).toMatchObject({ status: 'success' })
     await expectCommit(narrow, 'moved', 'sandbox', denied)
@@ -482,7 +483,7 @@ describe('a cluster with access control', () => {
     }
     const key = String((await post('/access-keys', { scopes: ['consume:open'] }))['key'])
     const start = (group: string, topic: string) =>
-      send('POST', '/consumer/register', { topic, group, start: 'kafka' }, key)
+      send('POST', '/consumer/register', { topic, group, ack: 'auto', start: 'kafka' }, key)
     expect(await start('closed', 'closed')).toMatchObject({ code: 'FORBIDDEN' })
     expect(await start('closed', 'open')).toMatchObject({ code: 'GROUP_NOT_FOUND' })
     expect(await start('open', 'open')).toMatchObject({ status: 'success' })

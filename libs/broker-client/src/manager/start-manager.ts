@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { AccessControl, admitRelayedRequest, callerOf, guardHttp, opennessOf } from '@sluice/access'
-import type { AttemptClock } from '@sluice/contracts'
+import type { AttemptClock, ConfirmationBatch } from '@sluice/contracts'
 import { type Clock, Closers, type Random } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
@@ -62,6 +62,8 @@ export interface ManagerRole {
   readonly relayedRoutes: ReadonlyMap<string, RelayedRoute>
   /** Called when a relayed response with a receipt did not reach its client. */
   readonly undelivered: (receipt: Uint8Array) => void
+  /** Confirms or renews a load balancer's pending deliveries, and returns the indexes of those to retry. */
+  readonly confirm?: (batch: ConfirmationBatch) => Promise<readonly number[]>
   /** Receives the load balancers' reports. */
   readonly onProcessReports?: ProcessReports['record']
   /** The time to report to load balancers. */
@@ -223,6 +225,7 @@ async function createServer(
       nodeId: config.id,
       credentials: config.credentials,
       undelivered: role.undelivered,
+      confirm: role.confirm,
       health: () => ({
         isReady: cluster.metadata.ready,
         hasAccessControl: access.isOn,

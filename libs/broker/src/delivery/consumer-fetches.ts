@@ -1,4 +1,5 @@
 import type {
+  ConfirmRequest,
   FetchResponse,
   FetchRequest,
   IsEmptyResponse,
@@ -9,9 +10,15 @@ import type {
   RequeueResponse,
   SeekTarget,
 } from '@sluice/contracts'
-import { BrokerError } from '@sluice/domain'
+import { BrokerError, hadFeature } from '@sluice/domain'
 import { endedWithin, invariant } from '@sluice/foundation'
-import type { CursorDelivery, CursorOperation, EarlierDelivery } from '@sluice/partition'
+import {
+  type ConsumerOutcome,
+  type CursorDelivery,
+  type CursorOperation,
+  type EarlierDelivery,
+  PENDING_DELIVERIES_MAX,
+} from '@sluice/partition'
 import { ConsumerFilters } from './filters/consumer-filters.js'
 import { seekConsumer } from './consumer-seek.js'
 import { confirmConsumer } from './groups/consumer-state.js'
@@ -108,7 +115,8 @@ export class PartitionFetches {
     const { from, skipped } = this.#leader.projection.unread(consumerId)
     const mayBeEmpty = from >= this.#replica.stableOffset && (skipped === 0 || skipDeleted)
     const empty = mayBeEmpty ? await this.#confirmEmpty(consumerId) : undefined
-    return { isEmpty: empty !== undefined, end: empty?.end ?? this.#replica.stableOffset }
+    const response = { isEmpty: empty !== undefined, end: empty?.end ?? this.#replica.stableOffset }
+    return this.#replica.consumers.hasPending(consumerId) ? { ...response, hasPending: true } : response
   }
 
   /**
@@ -150,12 +158,48 @@ export class PartitionFetches {
       earlier === undefined &&
       !this.#leader.projection.hasReceived(request.consumerId, request.requestId)
     ) {
-      const forgotten = this.#forgottenOf(request, request)
-      if (forgotten !== undefined) return this.#requeueForgotten(request, forgotten, request.from)
-      // An earlier attempt of this requeue may be in flight, so success is reported only after that one commits.
-      return confirmConsumer(this.#leader, request.consumerId)
+      let forgotten = this.#forgottenOf(request, request)
+      if (forgotten === undefined) {
+        // An earlier attempt of this requeue may be in flight, and so may the operation that evicts the delivery.
+        await confirmConsumer(this.#leader, request.consumerId)
+        forgotten = this.#forgottenOf(request, request)
+      }
+      if (forgotten !== undefined) await this.#requeueForgotten(request, forgotten, request.from)
+      return
     }
     await this.#leader.updateConsumer({ kind: 'requeue', ...request })
+  }
+
+  /** Confirms pending deliveries, or restarts their timeouts. */
+  async confirm({ isSent, deliveries }: ConfirmRequest): Promise<void> {
+    if (isSent) {
+      const byConsumer = Map.groupBy(deliveries, ({ consumerId }) => consumerId)
+      await Promise.all(Array.from(byConsumer, ([consumerId, sent]) => this.#confirmSent(consumerId, sent)))
+      return
+    }
+    for (const delivery of deliveries) this.#leader.pending.renew(delivery)
+    await this.#leader.barrier()
+  }
+
+  async #confirmSent(consumerId: number, sent: readonly RequestAttempt[]): Promise<void> {
+    const attempts = new Map<string, number>()
+    for (const { requestId, attempt } of sent)
+      attempts.set(requestId, Math.max(attempt, attempts.get(requestId) ?? 0))
+    const offsets = this.#leader.projection
+      .pendingDeliveries(consumerId)
+      .filter(({ requestId, holder }) => attempts.get(requestId) === holder)
+      .map(({ from }) => from)
+    // An earlier attempt of this confirmation may be in flight, or another leader may have the deliveries.
+    if (offsets.length === 0) return confirmConsumer(this.#leader, consumerId)
+    this.#noteForgotten(
+      consumerId,
+      await this.#leader.updateConsumer({ kind: 'confirm', consumerId, offsets }),
+    )
+  }
+
+  #noteForgotten(consumerId: number, { forgotten }: ConsumerOutcome): void {
+    if (forgotten !== undefined)
+      for (const delivery of forgotten) this.#forgotten.add(this.#raftGroupId, consumerId, delivery)
   }
 
   /** Moves a consumer's cursor, and returns its new offset. A retry with the same request id returns the same offset. */
@@ -344,6 +388,7 @@ export class PartitionFetches {
       invariant(range !== undefined, 'the next offset to deliver is committed')
       // A gap is skipped by delivering it to an unused request id, unless the response has to report deleted messages.
       const isGap = range.count === 0 && unread.skipped === 0
+      const isPending = range.count > 0 && this.#awaitsConfirmation(request)
       const given = await this.#leader.updateConsumer({
         kind: 'deliver',
         consumerId: request.consumerId,
@@ -351,9 +396,9 @@ export class PartitionFetches {
         from,
         to: range.to,
         attempt: request.attempt,
+        ...(isPending && { isPending }),
       })
-      const { skipped, forgotten } = given
-      if (forgotten !== undefined) this.#forgotten.add(this.#raftGroupId, request.consumerId, forgotten)
+      this.#noteForgotten(request.consumerId, given)
       if (isGap) {
         gaps++
         continue
@@ -366,8 +411,19 @@ export class PartitionFetches {
             component: 'broker',
           },
         )
-      return this.#responseOf(request.consumerId, range, { delivered: true, skipped })
+      return this.#responseOf(request.consumerId, range, { delivered: true, skipped: given.skipped })
     }
+  }
+
+  /** @throws BrokerError OVERLOADED if the consumer has too many pending deliveries */
+  #awaitsConfirmation({ consumerId, confirms }: FetchRequest): boolean {
+    if (confirms !== true || !hadFeature(this.#replica.featureLevel, 'pendingDeliveries')) return false
+    if (this.#leader.projection.hasRoomForPending(consumerId)) return true
+    throw new BrokerError(
+      'OVERLOADED',
+      `${PENDING_DELIVERIES_MAX} responses with messages of ${this.#replica.info.name} are still being sent to consumer ${consumerId}; retry later`,
+      { component: 'broker', outcome: 'no' },
+    )
   }
 
   /**
@@ -439,6 +495,7 @@ export class PartitionFetches {
       cursor: this.#committedStart(consumerId),
       end: this.#replica.stableOffset,
       logStart: this.#replica.logStart,
+      ...(this.#replica.consumers.hasPending(consumerId) && { hasPending: true }),
     }
   }
 }

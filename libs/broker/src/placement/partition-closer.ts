@@ -142,7 +142,7 @@ function closingReaders(state: MetadataState, led: PartitionReplica): ClosingRea
   let dead: { count: number; consumerId: number } | undefined
   for (const id of ids) {
     newestId = Math.max(newestId, id)
-    if (led.consumers.unread(id).from >= led.nextOffset) continue
+    if (led.consumers.unread(id).from >= led.nextOffset && !led.consumers.hasPending(id)) continue
     haveRead = false
     if (alive.has(id)) continue
     dead ??= { count: 0, consumerId: id }

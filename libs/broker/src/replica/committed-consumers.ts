@@ -29,6 +29,14 @@ export class CommittedConsumers {
     return this.#source.state().leasingConsumers.keys()
   }
 
+  pendingIds(): Iterable<number> {
+    return this.#source.state().pendingConsumers.keys()
+  }
+
+  hasPending(consumerId: number): boolean {
+    return this.#source.state().pendingConsumers.has(consumerId)
+  }
+
   unread(consumerId: number): Unread {
     return this.#source.state().unread(consumerId)
   }

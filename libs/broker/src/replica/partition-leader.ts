@@ -25,6 +25,7 @@ import { KeyHolds } from './key-holds.js'
 import type { LedReplica } from './led-replica.js'
 import { PartitionAppends } from './partition-appends.js'
 import { PartitionProposals } from './partition-proposals.js'
+import { PendingDeliveries } from './pending-deliveries.js'
 import type { ReplicaLimits } from './replica-limits.js'
 import { TransactionRejected } from './transaction-rejected.js'
 
@@ -61,6 +62,7 @@ export class Leader<Replica extends LedReplica> {
   /** The cluster time at which the term began, in milliseconds since the epoch. */
   readonly startedAt: number
   #jobWatchers: JobWatchers | undefined
+  #pending: PendingDeliveries | undefined
   #holds: KeyHolds | undefined
   #outlines: BatchOutlines | undefined
   #countIndex: CountIndex | undefined
@@ -75,6 +77,7 @@ export class Leader<Replica extends LedReplica> {
     this.#projection = new LeaderProjection(state)
     this.#doubted = new DoubtedLeases(this, limits.clock)
     this.appends = new PartitionAppends(this, this.#proposals, limits)
+    if (state.pendingConsumers.size > 0) this.pending.watch()
   }
 
   get isCurrent(): boolean {
@@ -95,6 +98,11 @@ export class Leader<Replica extends LedReplica> {
   get holds(): KeyHolds {
     this.checkCurrent()
     return (this.#holds ??= new KeyHolds(this, this.#proposals, this.#limits))
+  }
+
+  get pending(): PendingDeliveries {
+    this.checkCurrent()
+    return (this.#pending ??= new PendingDeliveries(this))
   }
 
   get outlines(): BatchOutlines {
@@ -303,6 +311,7 @@ export class Leader<Replica extends LedReplica> {
     else if (applied.kind === 'cursors')
       for (const operation of applied.operations) {
         if (FREES_MESSAGES.has(operation.kind)) this.#waiters.settled(operation.consumerId)
+        if (operation.kind === 'deliver' && operation.isPending === true) this.pending.watch()
         this.#jobWatchers?.applied(operation)
       }
     this.#proposals.applied(entry, applied)
@@ -321,6 +330,7 @@ export class Leader<Replica extends LedReplica> {
     this.#proposals.leadershipLost(successor)
     this.dropOutlines()
     this.#countIndex?.close()
+    this.#pending?.close()
     this.#jobWatchers?.wake(0, Infinity)
     this.#waiters.reject(this.replica.notLeader())
   }

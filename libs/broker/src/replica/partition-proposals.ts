@@ -88,6 +88,7 @@ export class PartitionProposals {
       case 'requeue-range':
         return this.#alone(encodeRequeueRange(operation))
       case 'deliver':
+      case 'confirm':
       case 'hold':
       case 'requeue':
       case 'set':

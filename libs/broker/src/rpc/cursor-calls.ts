@@ -27,6 +27,7 @@ export const CURSOR_HANDLERS = handlers({
   TIME_OFFSET: (parts, { raftGroupId, request }) =>
     reading(() => fetchesOf(parts, raftGroupId).timeOffset(request)),
   REQUEUE: (parts, { raftGroupId, request }) => fetchesOf(parts, raftGroupId).requeue(request),
+  CONFIRM: (parts, { raftGroupId, request }) => fetchesOf(parts, raftGroupId).confirm(request),
   AWAIT: (parts, { raftGroupId, request }) =>
     leaderOf(parts, raftGroupId).awaitEnd(request.offset, Math.min(request.waitMs, WAIT_MS_MAX)),
 })

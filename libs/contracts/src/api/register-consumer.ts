@@ -1,6 +1,6 @@
 import { BrokerError, type GroupSettingsChange, type TopicName as Topic } from '@sluice/domain'
 import Type from 'typebox'
-import { optional, withDefault } from '../definition/fields.js'
+import { optional } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import {
@@ -59,6 +59,8 @@ export const START_WARNINGS =
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | GroupStart | undefined
   readonly ack: 'auto' | 'manual' | 'each'
+  /** The request did not name its `ack`. */
+  readonly omitsAck?: true
   readonly isEphemeral: boolean
   readonly settings: GroupSettingsChange
   /** If absent, the client gets a consumer id of its own. */
@@ -88,10 +90,9 @@ export const registerConsumer = defineOperation({
           START,
           'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group takes over the unfinished jobs of that group, which is paused. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it. Several groups can start from one if their filters do not overlap.',
         ),
-        ack: withDefault(
+        ack: optional(
           choice(['auto', 'manual', 'each']),
-          'auto',
-          'The acknowledgement mode. `auto`: delivering a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
+          'The acknowledgement mode, which is required to create a group. Otherwise the default is `auto`. `auto`: sending a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
         ),
         ephemeral: ephemeralField,
         other_topics: optional(
@@ -102,7 +103,7 @@ export const registerConsumer = defineOperation({
       },
     },
     (values): RegisterConsumerRequest => {
-      const { topic_name, group, start, ack, ephemeral, other_topics: otherTopics } = values
+      const { topic_name, group, start, ack = 'auto', ephemeral, other_topics: otherTopics } = values
       if (otherTopics !== undefined && group === undefined)
         throw new BrokerError('INVALID_REQUEST', 'other_topics needs a group', { field: 'other_topics' })
       if (ephemeral && group !== undefined)
@@ -129,6 +130,7 @@ export const registerConsumer = defineOperation({
         ...topic_name,
         start,
         ack,
+        ...(values.ack === undefined && { omitsAck: true }),
         settings,
         groupName: group,
         isEphemeral: ephemeral,

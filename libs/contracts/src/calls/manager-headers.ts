@@ -16,6 +16,10 @@ export const ManagerHeader = {
   LOG_ID: 'x-sluice-log-id',
   /** The IP address from which a registration reached the load balancer. */
   CLIENT_HOST: 'x-sluice-client-host',
+  /** `1` if the load balancer confirms a pending delivery. Otherwise the read manager does. */
+  CONFIRMS: 'x-sluice-confirms',
+  /** A response header with the receipt that the load balancer must confirm, in base64. */
+  RECEIPT: 'x-sluice-receipt',
   /** Makes a write manager's readiness check succeed only if messages can be published. */
   PUBLISH_CHECK: 'x-sluice-publish-check',
   /**

@@ -16,6 +16,8 @@ export interface RelayedRequest {
   readonly isRetry: boolean
   /** The client chose the request id and may retry with it. */
   readonly isClientSupplied: boolean
+  /** The load balancer confirms a pending delivery. Otherwise the manager does. */
+  readonly confirms?: true | undefined
   /** The client accepts errors as RFC 9457 problem details. */
   readonly wantsProblem: boolean
   /** Whether `body` holds the query string of the URL instead of JSON. */
@@ -47,6 +49,8 @@ export interface RelayedResponse<Body extends ByteParts = Uint8Array> {
   readonly receipt: Uint8Array
   /** The receipt's messages are leased, so they are redelivered even if the loss of the response goes unnoticed. */
   readonly isLeased?: true | undefined
+  /** The load balancer must confirm the receipt once it has sent the response. */
+  readonly isPending?: true | undefined
   /** The JSON body. After decoding, it is a view of the received buffer. */
   readonly body: Body
 }
@@ -58,11 +62,13 @@ const WANTS_PROBLEM = 4
 const QUERY = 8
 const OWN_LOG_ID = 16
 const TOPIC = 32
+const CONFIRMS = 64
 /** The flag bits of an encoded relayed response. */
 const PROBLEM = 1
 const HEADERS = 2
 const BINARY = 4
 const LEASED = 8
+const PENDING = 16
 const NO_HEADERS: readonly string[] = []
 /**
  * Matches the W3C trace context at the end of a relayed request's content type. A manager treats all bytes after the
@@ -80,6 +86,7 @@ export function encodeRelayedRequest(request: RelayedRequest): readonly Uint8Arr
     (request.isClientSupplied ? CLIENT_SUPPLIED : 0) |
     (request.wantsProblem ? WANTS_PROBLEM : 0) |
     (request.isQuery ? QUERY : 0) |
+    (request.confirms ? CONFIRMS : 0) |
     (hasOwnLogId ? OWN_LOG_ID : 0) |
     (topic === undefined ? 0 : TOPIC)
   const writer = writeRequestId(ByteWriter.open(), request.requestId).f64(request.attempt).u8(flags)
@@ -114,6 +121,7 @@ export function decodeRelayedRequest(bytes: Uint8Array): RelayedRequest {
     isClientSupplied: (flags & CLIENT_SUPPLIED) !== 0,
     wantsProblem: (flags & WANTS_PROBLEM) !== 0,
     isQuery: (flags & QUERY) !== 0,
+    confirms: (flags & CONFIRMS) === 0 ? undefined : true,
     path,
     contentType: trace === null ? contentType : contentType.slice(0, trace.index),
     traceparent: trace?.[2],
@@ -130,7 +138,8 @@ export function encodeRelayedResponse(response: RelayedResponse<ByteParts>): rea
     (isProblem ? PROBLEM : 0) |
     (headers.length === 0 ? 0 : HEADERS) |
     (response.isBinary ? BINARY : 0) |
-    (response.isLeased ? LEASED : 0)
+    (response.isLeased ? LEASED : 0) |
+    (response.isPending ? PENDING : 0)
   const writer = ByteWriter.open().u32(status).u8(flags)
   // A header never contains a line break.
   if (headers.length > 0) writer.text(headers.join('\n'))
@@ -147,6 +156,7 @@ export function decodeRelayedResponse(bytes: Uint8Array): RelayedResponse {
     isProblem: (flags & PROBLEM) !== 0,
     isBinary: (flags & BINARY) === 0 ? undefined : true,
     isLeased: (flags & LEASED) === 0 ? undefined : true,
+    isPending: (flags & PENDING) === 0 ? undefined : true,
     headers: (flags & HEADERS) === 0 ? NO_HEADERS : reader.text().split('\n'),
     receipt: reader.bytes(reader.u32()),
     body: reader.rest(),

@@ -1,4 +1,5 @@
-import { partitionRpc } from '../calls/define-rpc.js'
+import { noBytes, partitionRpc } from '../calls/define-rpc.js'
+import { CONFIRMATIONS_PER_BATCH } from '../calls/delivery-receipt.js'
 import {
   bool,
   bytes,
@@ -20,13 +21,19 @@ import * as json from '../calls/json-shape.js'
 
 const fetchRequest = merged(
   struct({ consumerId: u32, requestId: hexId, messagesMax: u32, bytesMax: u32, attempt: natural }),
-  flags({
-    autoAck: 1,
-    /** Returns only what an earlier attempt of the request received. */
-    lookupOnly: 2,
-    /** Skips messages that were deleted unread, instead of failing with OFFSET_OUT_OF_RANGE. */
-    skipDeleted: 4,
-  }),
+  flags(
+    {
+      autoAck: 1,
+      /** Returns only what an earlier attempt of the request received. */
+      lookupOnly: 2,
+      /** Skips messages that were deleted unread, instead of failing with OFFSET_OUT_OF_RANGE. */
+      skipDeleted: 4,
+    },
+    {
+      /** The caller sends CONFIRM for a pending delivery. Older brokers ignore the flag. */
+      confirms: 8,
+    },
+  ),
 )
 export type FetchRequest = Decoded<typeof fetchRequest>
 
@@ -45,6 +52,8 @@ const fetchResponse = gathered(
     /** Number of messages before `from` that were deleted unread. */
     skipped: natural,
     batches: list(bytes),
+    /** The consumer has pending deliveries, which may include this one. */
+    hasPending: trailingFlag,
   }),
 )
 export type FetchResponse = Decoded<typeof fetchResponse>
@@ -104,6 +113,15 @@ const requeueResponse = json.object({
 })
 export type RequeueResponse = json.Of<typeof requeueResponse>
 
+const heldDelivery = struct({ consumerId: u32, requestId: hexId, attempt: natural })
+
+const confirmRequest = struct({
+  /** If false, the responses are still in flight, and only their timeouts restart. */
+  isSent: bool,
+  deliveries: list(heldDelivery, CONFIRMATIONS_PER_BATCH),
+})
+export type ConfirmRequest = Decoded<typeof confirmRequest>
+
 const isEmptyRequest = struct({
   consumerId: u32,
   /** The consumer uses per-message acknowledgement. */
@@ -113,7 +131,12 @@ const isEmptyRequest = struct({
 })
 export type IsEmptyRequest = Decoded<typeof isEmptyRequest>
 
-const isEmptyResponse = struct({ isEmpty: bool, end: natural })
+const isEmptyResponse = struct({
+  isEmpty: bool,
+  end: natural,
+  /** The consumer has pending deliveries. */
+  hasPending: trailingFlag,
+})
 export type IsEmptyResponse = Decoded<typeof isEmptyResponse>
 
 export const CURSOR_RPCS = {
@@ -170,6 +193,15 @@ export const CURSOR_RPCS = {
     metricLabel: 'release',
     request: requeueRequest,
     response: requeueResponse,
+  }),
+  /** Confirms or renews pending deliveries. It ignores those that are not pending, or that another attempt holds. */
+  CONFIRM: partitionRpc({
+    method: 675,
+    retry: 'idempotent',
+    isCommonPath: true,
+    metricLabel: 'confirm',
+    request: confirmRequest,
+    response: noBytes,
   }),
   /** Returns the end offset once it exceeds `offset`, or after `waitMs`. */
   AWAIT: partitionRpc({

@@ -2,8 +2,10 @@ import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { arrivalsSeen, type ByteBudget, messageOf, noteActivity } from '@sluice/foundation'
+import type { Confirmations } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import type { Manager } from '../managers/manager.js'
+import type { Reply } from '../managers/response.js'
 import type { Undelivered } from '../forwarding/undelivered.js'
 import { ClientSocket, CloseCode } from './client-socket.js'
 import { FrameRequest, type FrameRequestParts, failureFrame, managersOf } from './frame-request.js'
@@ -11,6 +13,7 @@ import { FrameRequest, type FrameRequestParts, failureFrame, managersOf } from '
 export interface ConnectionParts extends FrameRequestParts {
   readonly budget: ByteBudget
   readonly undelivered: Pick<Undelivered, 'add'>
+  readonly confirmations: Pick<Confirmations<Uint8Array>, 'writing'>
   readonly stopping: () => boolean
 }
 
@@ -89,8 +92,8 @@ export class ClientConnection {
     if (this.#parts.stopping()) this.#socket.send({ kind: 'use-http', id, isInDoubt: false })
     else if (this.#open.size >= REQUESTS_MAX) this.#socket.send(failureFrame(frame, tooManyRequests()))
     else {
-      const request = new FrameRequest(this.#parts, frame, (response, receipt) =>
-        this.#respond(response, receipt),
+      const request = new FrameRequest(this.#parts, frame, (response, reply) =>
+        this.#respond(response, reply),
       )
       this.#open.set(id, request)
       request.open({ authorization: this.#authorization, manager, socket: this.#transport })
@@ -104,13 +107,20 @@ export class ClientConnection {
     }
   }
 
-  #respond(response: ServerFrame, receipt: Uint8Array | undefined): void {
+  #respond(response: ServerFrame, reply: Reply | undefined): void {
     this.#open.delete(response.id)
-    this.#socket.send(response)
-    if (receipt === undefined || receipt.length === 0) return
-    if (!this.#socket.isOpen) this.#parts.undelivered.add(receipt)
+    if (reply?.receipt === undefined || reply.receipt.length === 0) {
+      this.#socket.send(response)
+      return
+    }
     // The receipt is a view of the whole response, which it must not keep in memory.
-    else this.#receipts.set(response.id, new Uint8Array(receipt))
+    const receipt = new Uint8Array(reply.receipt)
+    this.#socket.send(
+      response,
+      reply.isPending && this.#parts.confirmations.writing(receipt, this.#transport),
+    )
+    if (!this.#socket.isOpen) this.#parts.undelivered.add(receipt)
+    else this.#receipts.set(response.id, receipt)
     if (this.#receipts.size > RECEIPTS_MAX) this.#receipts.delete(this.#receipts.keys().next().value!)
   }
 

@@ -44,6 +44,7 @@ export class ClientSocket {
   readonly #parts: ClientSocketParts
   #queue: ServerFrame[] = []
   #queuedBytes = 0
+  #writeCallbacks: (() => void)[] | undefined
   /** The bytes that have arrived of a WebSocket message that is not complete yet. */
   #partialBytes = 0
   /** The part of `#partialBytes` that counts against the memory budget. */
@@ -85,7 +86,9 @@ export class ClientSocket {
     return this.#webSocket.readyState === this.#webSocket.OPEN
   }
 
-  send(frame: ServerFrame): void {
+  /** @param onWritten the callback of the socket's write, which is never called if the frame is dropped */
+  send(frame: ServerFrame, onWritten?: () => void): void {
+    if (onWritten !== undefined) (this.#writeCallbacks ??= []).push(onWritten)
     if (this.#queue.push(frame) === 1) systemClock.setImmediate(this.#flush)
     this.#queuedBytes += serverFrameBytes(frame)
     if (this.#queuedBytes >= MESSAGE_BYTES) this.#flush()
@@ -105,23 +108,29 @@ export class ClientSocket {
 
   readonly #flush = (): void => {
     const frames = this.#queue
+    const callbacks = this.#writeCallbacks
     this.#queue = []
     this.#queuedBytes = 0
+    this.#writeCallbacks = undefined
     if (!this.isOpen) for (const { id } of frames) this.#parts.onUnsent(id)
     else if (frames.length > 0) {
-      this.#write(encodeServerMessage(frames))
+      this.#write(
+        encodeServerMessage(frames),
+        callbacks && (() => callbacks.forEach((callback) => callback())),
+      )
       this.#limitUnread()
     }
   }
 
   /** Without compression, `ws` writes each of its own frames at once, so this cannot interrupt one. */
-  #write(parts: readonly Uint8Array[]): void {
+  #write(parts: readonly Uint8Array[], onWritten: (() => void) | undefined): void {
     if (parts.length === 1) {
-      this.#socket.write(parts[0]!)
+      this.#socket.write(parts[0]!, onWritten)
       return
     }
     this.#socket.cork()
-    for (const part of parts) this.#socket.write(part)
+    for (let i = 0; i < parts.length; i++)
+      this.#socket.write(parts[i]!, i === parts.length - 1 ? onWritten : undefined)
     this.#socket.uncork()
   }
 

@@ -32,8 +32,8 @@ export interface FrameRequestParts {
   readonly tracing?: Tracing | undefined
 }
 
-/** Called once with the frame for the client, and with the receipt of a consume response's messages. */
-type Respond = (response: ServerFrame, receipt: Uint8Array | undefined) => void
+/** Called once with the frame for the client, and with the manager's response if the frame carries one. */
+type Respond = (response: ServerFrame, reply: Reply | undefined) => void
 
 const RULES = Object.fromEntries(
   CONNECTION.operations.map((path) => [
@@ -145,9 +145,9 @@ export class FrameRequest {
       this.#end(undefined)
       this.#respond({ kind: 'use-http', id, isInDoubt: this.#forwarded!.isInDoubt }, undefined)
     } else {
-      const { status, body, receipt } = reply
+      const { status, body } = reply
       this.#end(status)
-      this.#respond({ kind: 'response', id, status, retryAfterSeconds: retryAfterOf(reply), body }, receipt)
+      this.#respond({ kind: 'response', id, status, retryAfterSeconds: retryAfterOf(reply), body }, reply)
     }
   }
 

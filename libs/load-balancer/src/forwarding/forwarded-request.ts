@@ -178,6 +178,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
         attempt,
         isRetry: this.#everSent || relayed.isRetry,
         isClientSupplied: original.isClientSupplied,
+        confirms: true,
         wantsProblem: original.wantsProblem,
         isQuery: original.isQuery,
         contentType: original.contentType,

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { type AttemptClock, CONNECTION } from '@sluice/contracts'
 import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { cleanUpInSlices, type RequestCounts, type Tracing } from '@sluice/service'
+import { cleanUpInSlices, type Confirmations, type RequestCounts, type Tracing } from '@sluice/service'
 import { type Reply, withChallenges } from '../managers/response.js'
 import type { ResponseEncoding } from './response-encoding.js'
 import { ForwardedRequest, type RequestDone } from './forwarded-request.js'
@@ -47,6 +47,7 @@ export class Forwarder {
   readonly #attemptNumbers: AttemptNumbers
   readonly #identities: RequestIdentities
   readonly #undelivered: Undelivered
+  readonly #confirmations: Pick<Confirmations<Uint8Array>, 'responding'>
   readonly #deliveries: DeliveryWatch
   readonly #encode: ResponseEncoding
   readonly #requests: RequestCounts
@@ -62,6 +63,7 @@ export class Forwarder {
       attemptClock,
       identities,
       undelivered,
+      confirmations,
       encode,
       requests,
       tracing,
@@ -70,6 +72,7 @@ export class Forwarder {
       readonly attemptClock: AttemptClock
       readonly identities: RequestIdentities
       readonly undelivered: Undelivered
+      readonly confirmations: Pick<Confirmations<Uint8Array>, 'responding'>
       readonly encode: ResponseEncoding
       readonly requests: RequestCounts
       readonly tracing?: Tracing | undefined
@@ -77,6 +80,7 @@ export class Forwarder {
   ) {
     this.#limits = limits
     this.#undelivered = undelivered
+    this.#confirmations = confirmations
     this.#deliveries = new DeliveryWatch(undelivered, clock)
     this.#clock = clock
     this.#open = new OpenRequests(clock)
@@ -226,6 +230,8 @@ export class Forwarder {
         return
       }
       this.#deliveries.track(request.socket, response, receipt, reply.isLeased)
+      // The receipt is a view of the whole response, which it must not keep in memory.
+      if (reply.isPending) this.#confirmations.responding(Buffer.from(receipt), response)
     }
     const given = reply.status === 401 ? withChallenges(reply.headers, request.headers) : reply.headers
     const headers = [...given, 'content-length', String(reply.body.length), 'x-request-id', id]

@@ -51,7 +51,15 @@ export class RelayedAttempt implements Attempt {
     this.#listener.failed({ kind: 'lost', address: this.#address, reason })
   }
 
-  #responded({ status, isProblem, isLeased, headers: more, receipt, body }: RelayedResponse): void {
+  #responded({
+    status,
+    isProblem,
+    isLeased,
+    isPending,
+    headers: more,
+    receipt,
+    body,
+  }: RelayedResponse): void {
     if (this.#ended) {
       // The manager responded before it learned that the attempt was cancelled, so any messages must be requeued.
       this.#undelivered.add(receipt)
@@ -72,7 +80,7 @@ export class RelayedAttempt implements Attempt {
     }
     const type = isProblem ? PROBLEM_HEADER : JSON_HEADER
     const headers = more.length === 0 ? type : type.concat(more)
-    this.#listener.responded({ status, headers, body: bytes, receipt, isLeased })
+    this.#listener.responded({ status, headers, body: bytes, receipt, isLeased, isPending })
   }
 
   #failed(error: unknown): void {

@@ -5,7 +5,7 @@ import type { Logger } from 'pino'
 
 const OPEN_MAX = 10_000
 const RETRY_MS = 100
-/** After this time, the messages are not requeued and still count as delivered. */
+/** After this time, the messages are requeued only if their delivery is still pending, or their lease expires. */
 const GIVE_UP_MS = 60_000
 
 /**

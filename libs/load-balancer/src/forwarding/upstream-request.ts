@@ -84,6 +84,7 @@ function upstreamHeaders(
   if (logId !== id) headers.push(ManagerHeader.LOG_ID, logId)
   // An ID chosen by the client may belong to an earlier request, in which case the manager must return the same result.
   if (isClientSupplied) headers.push(ManagerHeader.RETRY, '1', ManagerHeader.ID_ORIGIN, 'client')
+  if (rule.waits) headers.push(ManagerHeader.CONFIRMS, '1')
   if (rule.isRegistration) headers.push(ManagerHeader.CLIENT_HOST, socket.remoteAddress ?? '')
   const authorization = authorizationOf(given)
   if (authorization !== undefined) headers.push('authorization', authorization)

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
+import { ManagerHeader } from '@sluice/contracts'
 import type { Dispatcher } from 'undici'
 import { type Reply, defectOf, isRejection, passedOnHeaders } from './response.js'
 import { classify, type UpstreamFailure } from './upstream-failure.js'
@@ -110,7 +111,13 @@ export class HttpAttempt implements Attempt, Dispatcher.DispatchHandler {
       return
     }
     this.#ended = true
-    this.#listener.responded({ status: this.#status, headers: passedOnHeaders(headers), body })
+    const reply = { status: this.#status, headers: passedOnHeaders(headers), body }
+    const receipt = headers[ManagerHeader.RECEIPT]
+    this.#listener.responded(
+      typeof receipt === 'string'
+        ? { ...reply, receipt: Buffer.from(receipt, 'base64'), isPending: true }
+        : reply,
+    )
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http'
-import { challengesFor } from '@sluice/contracts'
+import { challengesFor, ManagerHeader } from '@sluice/contracts'
 
 export interface Reply {
   readonly status: number
@@ -11,6 +11,8 @@ export interface Reply {
   readonly receipt?: Uint8Array
   /** Set if the receipt's messages are leased. */
   readonly isLeased?: true | undefined
+  /** Set if the receipt must be confirmed once the response is sent. */
+  readonly isPending?: true | undefined
 }
 
 /** Not forwarded: hop-by-hop headers (RFC 9110 §7.6.1), and those that the load balancer sets itself. */
@@ -26,6 +28,7 @@ const ownHop = new Set([
   'content-length',
   'date',
   'x-request-id',
+  ManagerHeader.RECEIPT,
 ])
 
 export function passedOnHeaders(headers: IncomingHttpHeaders): string[] {

@@ -90,6 +90,7 @@ export class Consumer {
   apply(operation: CursorOperation, logStart: number): ConsumerOutcome {
     switch (operation.kind) {
       case 'deliver':
+      case 'confirm':
       case 'hold':
       case 'requeue-range':
       case 'set':

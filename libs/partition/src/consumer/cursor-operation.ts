@@ -13,6 +13,15 @@ export type FirstCursorOperation =
       readonly to: number
       /** The number of the request's attempt that sends the messages to the client. */
       readonly attempt: number
+      /** The delivery awaits a `confirm`. */
+      readonly isPending?: true
+    }
+  /** Records that the responses of pending deliveries have been sent. */
+  | {
+      readonly kind: 'confirm'
+      readonly consumerId: number
+      /** The first offset of each delivery. */
+      readonly offsets: readonly number[]
     }
   /** Transfers a request's delivery to a retry of that request, so that an earlier attempt cannot requeue it. */
   | {

@@ -9,6 +9,9 @@ import type { CursorDelivery, CursorRow } from '../rows.js'
  */
 export const REMEMBERED_DELIVERIES_MAX = 64
 
+/** Per consumer and partition. */
+export const PENDING_DELIVERIES_MAX = 4096
+
 export function blankCursor(consumerId: number): CursorRow {
   return { consumerId, cursor: 0, grants: [] }
 }
@@ -25,8 +28,8 @@ export interface CursorOutcome {
   readonly to: number
   /** Messages that were deleted before the consumer read them. */
   readonly skipped: number
-  /** The delivery that was evicted to make room for the new one. */
-  readonly forgotten?: CursorDelivery
+  /** The deliveries that were evicted, because they are neither recent nor pending. */
+  readonly forgotten?: readonly CursorDelivery[]
 }
 
 export interface Unread {
@@ -51,6 +54,19 @@ export function deliveryOf(row: CursorRow | undefined, requestId: string): Curso
       return delivery
   }
   return undefined
+}
+
+/** Returns the deliveries whose responses are not confirmed as sent, oldest first. */
+export function pendingOf(row: CursorRow | undefined): readonly CursorDelivery[] {
+  return row?.grants.filter(isPending) ?? []
+}
+
+export function hasPending(row: CursorRow | undefined): boolean {
+  return row?.grants.findLast(isPending) !== undefined
+}
+
+function isPending({ pending }: CursorDelivery): boolean {
+  return pending === true
 }
 
 function hasRequeued(row: CursorRow | undefined): boolean {
@@ -98,6 +114,7 @@ export function countUnread(
  * chosen.
  */
 export function moveCursor(row: CursorRow, operation: CursorMove, logStart: number): CursorOutcome {
+  if (operation.kind === 'confirm') return confirm(row, operation)
   const earlier = deliveryOf(row, operation.requestId)
   switch (operation.kind) {
     case 'deliver':
@@ -122,18 +139,41 @@ function deliver(row: CursorRow, operation: Operation<'deliver'>, logStart: numb
   const { requestId, from, to, attempt: holder } = operation
   const { from: start, until, skipped } = unreadOf(row, logStart)
   if (from !== start || to > until) return nothing(row, from)
-  const range = skipped === 0 ? { requestId, from, to, holder } : { requestId, from, to, holder, skipped }
+  const plain: CursorDelivery =
+    operation.isPending === true
+      ? { requestId, from, to, holder, pending: true }
+      : { requestId, from, to, holder }
+  const range = skipped === 0 ? plain : { ...plain, skipped }
   if (!hasRequeued(row)) {
-    const forgotten = row.grants.length < REMEMBERED_DELIVERIES_MAX ? undefined : row.grants[0]
-    return delivered(IndexedCursor.of(row).advance(range, forgotten !== undefined), range, forgotten)
+    // Only this delivery ceases to be recent, and all older ones are pending.
+    const place = row.grants.length - REMEMBERED_DELIVERIES_MAX
+    const oldest = place < 0 ? undefined : row.grants[place]
+    return oldest === undefined || isPending(oldest)
+      ? changed(IndexedCursor.of(row).advance(range), range)
+      : evicted(IndexedCursor.of(row).advance(range, place), range, [oldest])
   }
   const cursor = until === Number.POSITIVE_INFINITY ? to : row.cursor
-  const { grants: deliveries, forgotten } = remember(trimRequeued(row.grants, to), range)
-  return delivered({ consumerId: row.consumerId, cursor, grants: deliveries }, range, forgotten)
+  const { grants: deliveries, forgotten } = evictOld([...trimRequeued(row.grants, to), range])
+  return evicted({ consumerId: row.consumerId, cursor, grants: deliveries }, range, forgotten)
 }
 
-function delivered(row: CursorRow, range: OffsetRange, forgotten: CursorDelivery | undefined): CursorOutcome {
-  if (forgotten === undefined) return changed(row, range)
+function confirm(row: CursorRow, { offsets }: Operation<'confirm'>): CursorOutcome {
+  const sent = new Set(offsets)
+  const { grants: deliveries, forgotten } = evictOld(
+    row.grants.map((delivery) =>
+      isPending(delivery) && sent.has(delivery.from) ? confirmed(delivery) : delivery,
+    ),
+  )
+  return evicted({ ...row, grants: deliveries }, { from: row.cursor, to: row.cursor }, forgotten)
+}
+
+function confirmed({ requestId, from, to, holder, skipped }: CursorDelivery): CursorDelivery {
+  const delivery = { requestId, from, to, holder: holder! }
+  return skipped === undefined ? delivery : { ...delivery, skipped }
+}
+
+function evicted(row: CursorRow, range: OffsetRange, forgotten: readonly CursorDelivery[]): CursorOutcome {
+  if (forgotten.length === 0) return changed(row, range)
   const { from, to, skipped = 0 } = range
   return { row, changed: true, from, to, skipped, forgotten }
 }
@@ -150,13 +190,13 @@ function set(row: CursorRow, { requestId, offset, forwardOnly }: Operation<'set'
   const target = forwardOnly ? Math.max(row.cursor, offset) : offset
   const range = { requestId, from: target, to: target }
   // A seek discards all requeued ranges, and an acknowledgement those before its offset. The affected deliveries lose
-  // their attempt number, so that a late requeue cannot undo either operation.
+  // their attempt number and cease to be pending, so that a late requeue cannot undo either operation.
   const kept = row.grants.flatMap((delivery) => {
     if (forwardOnly && delivery.from >= offset) return [delivery]
     if (delivery.released !== true) return [withoutAttempt(delivery)]
     return forwardOnly && delivery.to > offset ? [{ ...delivery, from: offset }] : []
   })
-  return changed({ ...row, cursor: target, grants: remember(kept, range).grants }, range)
+  return changed({ ...row, cursor: target, grants: evictOld([...kept, range]).grants }, range)
 }
 
 function hold(row: CursorRow, held: CursorDelivery, attempt: number): CursorOutcome {
@@ -227,22 +267,21 @@ function firstRequeued(row: CursorRow | undefined, logStart: number): CursorDeli
   return first
 }
 
-function remember(
-  deliveries: readonly CursorDelivery[],
-  range: CursorDelivery,
-): { readonly grants: readonly CursorDelivery[]; readonly forgotten: CursorDelivery | undefined } {
-  let held = 0
-  for (const delivery of deliveries) if (delivery.released !== true) held++
-  const remembered = deliveries.slice()
-  const [forgotten] =
-    held < REMEMBERED_DELIVERIES_MAX
-      ? []
-      : remembered.splice(
-          remembered.findIndex((delivery) => delivery.released !== true),
-          1,
-        )
-  remembered.push(range)
-  return { grants: remembered, forgotten }
+/** Evicts the deliveries that are neither recent nor pending. */
+function evictOld(deliveries: readonly CursorDelivery[]): {
+  readonly grants: readonly CursorDelivery[]
+  readonly forgotten: readonly CursorDelivery[]
+} {
+  let oldCount = -REMEMBERED_DELIVERIES_MAX
+  for (const delivery of deliveries) if (delivery.released !== true) oldCount++
+  const grants: CursorDelivery[] = []
+  const forgotten: CursorDelivery[] = []
+  for (const delivery of deliveries) {
+    const isOld = delivery.released !== true && oldCount-- > 0
+    if (isOld && !isPending(delivery)) forgotten.push(delivery)
+    else grants.push(delivery)
+  }
+  return { grants, forgotten }
 }
 
 function withoutAttempt({ requestId, from, to, skipped }: CursorDelivery): CursorDelivery {

@@ -40,10 +40,10 @@ export class IndexedCursor implements CursorRow {
     return this.#hashes.includes(hashOf(requestId))
   }
 
-  /** Returns the state after a delivery. */
-  advance(delivery: CursorDelivery, forgetsOldest: boolean): IndexedCursor {
-    const grants = appended(this.grants, delivery, forgetsOldest)
-    const hashes = appended(this.#hashes, hashOf(delivery.requestId), forgetsOldest)
+  /** Returns the state after a delivery, without the earlier one at the index `evicted`. */
+  advance(delivery: CursorDelivery, evicted?: number): IndexedCursor {
+    const grants = appended(this.grants, delivery, evicted)
+    const hashes = appended(this.#hashes, hashOf(delivery.requestId), evicted)
     return new IndexedCursor({ consumerId: this.consumerId, cursor: delivery.to, grants }, hashes)
   }
 }
@@ -52,9 +52,10 @@ export class IndexedCursor implements CursorRow {
  * Returns a copy of the items with one more. It copies them only once, whereas a `push` onto a copy would copy them
  * again.
  */
-function appended<T>(items: readonly T[], item: T, dropsFirst: boolean): readonly T[] {
+function appended<T>(items: readonly T[], item: T, dropped: number | undefined): readonly T[] {
   const copy = items.toSpliced(items.length, 0, item)
-  if (dropsFirst) copy.shift()
+  if (dropped === 0) copy.shift()
+  else if (dropped !== undefined) copy.splice(dropped, 1)
   return copy
 }
 

@@ -8,7 +8,7 @@ import { withGrantedLeases } from '../stored/granted-leases.js'
 import { Consumer, type ConsumerOutcome } from './consumer.js'
 import { consumerHashes } from './consumer-hashes.js'
 import type { CursorOperation } from './cursor-operation.js'
-import { blankCursor } from './cursor.js'
+import { blankCursor, hasPending } from './cursor.js'
 import type { LeaseTable } from './lease-table.js'
 import { loadRow, rowWithChanges, wholeRow } from './stored-leases.js'
 
@@ -30,6 +30,7 @@ export class PartitionConsumers {
   /** `undefined` until a discard names its call. */
   discardCalls: DiscardCalls | undefined
   #withJobs: Map<number, Consumer> | undefined
+  #withPending: Map<number, Consumer> | undefined
   /** The consumers that have changed since the last `drain`. */
   readonly #moved = new Map<number, Consumer>()
 
@@ -46,6 +47,10 @@ export class PartitionConsumers {
 
   get withJobs(): ReadonlyMap<number, Consumer> {
     return this.#withJobs ?? NO_CONSUMERS
+  }
+
+  get withPending(): ReadonlyMap<number, Consumer> {
+    return this.#withPending ?? NO_CONSUMERS
   }
 
   apply(operation: CursorOperation, logStart: number): ConsumerOutcome {
@@ -116,7 +121,11 @@ export class PartitionConsumers {
       consumer.table?.checkConsistency(consumer.row.cursor)
       rebuilt.#keep(consumer)
     }
-    const indexesOf = ({ leasing, withJobs }: PartitionConsumers) => ({ leasing, withJobs })
+    const indexesOf = ({ leasing, withJobs, withPending }: PartitionConsumers) => ({
+      leasing,
+      withJobs,
+      withPending,
+    })
     checkDerived('the indexes of consumers', indexesOf(this), indexesOf(rebuilt))
   }
 
@@ -136,6 +145,8 @@ export class PartitionConsumers {
   #keep(consumer: Consumer): void {
     const { row, table } = consumer
     this.all.set(row.consumerId, consumer)
+    if (hasPending(row)) (this.#withPending ??= new Map()).set(row.consumerId, consumer)
+    else this.#withPending?.delete(row.consumerId)
     if (table === undefined) return
     const { index, outcomes } = table
     if (outcomes?.isEmpty === false || index.hasCancelling)

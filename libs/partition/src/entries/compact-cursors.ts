@@ -17,6 +17,8 @@ import { writeEntry } from './write-entry.js'
  *               op 1, deliver: from, to, attempt      op 2, set: offset      op 3, set, forward only: offset
  *               op 4, hold: attempt                   op 5, requeue: from, attempt
  *               op 6, requeue, including an earlier attempt's delivery: from, attempt
+ *               op 122, deliver as pending: like op 1
+ *               op 123, confirm: count, count × offset. It has no request.
  *     requeue : 7 | consumer | request 16 bytes | from | to
  *
  * Every number is a varint, so a delivery takes 26 to 45 bytes instead of the fixed-width format's 45. This matters
@@ -25,27 +27,42 @@ import { writeEntry } from './write-entry.js'
 export const COMPACT_CURSORS = 6
 export const REQUEUE_RANGE = 7
 
-const Op = { DELIVER: 1, SET: 2, SET_FORWARD: 3, HOLD: 4, REQUEUE: 5, REQUEUE_EARLIER: 6 } as const
+const Op = {
+  DELIVER: 1,
+  SET: 2,
+  SET_FORWARD: 3,
+  HOLD: 4,
+  REQUEUE: 5,
+  REQUEUE_EARLIER: 6,
+  DELIVER_PENDING: 122,
+  CONFIRM: 123,
+} as const
 const OPERATION_BYTES_MAX = 1 + REQUEST_ID_BYTES + 4 * VARINT_BYTES_MAX
 /** One byte for the kind, and one for a count of 1. */
 const SINGLE_HEADER_BYTES = 2
 
 export function encodeCompactCursors(operations: readonly FirstCursorOperation[]): Uint8Array {
-  return writeEntry(compactCursorsBytesMax(operations.length), (bytes) => {
+  let bytesMax = compactCursorsBytesMax(operations.length)
+  for (const operation of operations)
+    if (operation.kind === 'confirm') bytesMax += operation.offsets.length * VARINT_BYTES_MAX
+  return writeEntry(bytesMax, (bytes) => {
     bytes[0] = COMPACT_CURSORS
     let at = writeVarint(bytes, 1, operations.length)
     for (const operation of operations) {
       const fields = fieldsOf(operation)
       bytes[at] = fields[0]
       at = writeVarint(bytes, at + 1, operation.consumerId)
-      writeRequestId(bytes, at, operation.requestId)
-      at += REQUEST_ID_BYTES
+      if (operation.kind !== 'confirm') {
+        writeRequestId(bytes, at, operation.requestId)
+        at += REQUEST_ID_BYTES
+      }
       for (let i = 1; i < fields.length; i++) at = writeVarint(bytes, at, fields[i]!)
     }
     return at
   })
 }
 
+/** Excludes the offsets of a `confirm`. */
 export function compactCursorsBytesMax(count: number): number {
   return 1 + VARINT_BYTES_MAX + count * OPERATION_BYTES_MAX
 }
@@ -63,7 +80,14 @@ export function joinCompactCursors(entries: readonly Uint8Array[]): Uint8Array {
 function fieldsOf(operation: FirstCursorOperation): [op: number, ...numbers: number[]] {
   switch (operation.kind) {
     case 'deliver':
-      return [Op.DELIVER, operation.from, operation.to, operation.attempt]
+      return [
+        operation.isPending === true ? Op.DELIVER_PENDING : Op.DELIVER,
+        operation.from,
+        operation.to,
+        operation.attempt,
+      ]
+    case 'confirm':
+      return [Op.CONFIRM, operation.offsets.length, ...operation.offsets]
     case 'set':
       return [operation.forwardOnly ? Op.SET_FORWARD : Op.SET, operation.offset]
     case 'hold':
@@ -117,8 +141,24 @@ export function decodeCompactCursors(bytes: Uint8Array): readonly CursorOperatio
 function readOperation(bytes: Uint8Array, reader: VarintReader): CursorOperation {
   const op = reader.u8()
   const consumerId = reader.number()
+  if (op === Op.CONFIRM) {
+    const count = reader.number()
+    const offsets: number[] = []
+    while (offsets.length < count) offsets.push(reader.number())
+    return { kind: 'confirm', consumerId, offsets }
+  }
   const requestId = readRequestId(bytes, reader.skip(REQUEST_ID_BYTES))
   switch (op) {
+    case Op.DELIVER_PENDING:
+      return {
+        kind: 'deliver',
+        consumerId,
+        requestId,
+        from: reader.number(),
+        to: reader.number(),
+        attempt: reader.number(),
+        isPending: true,
+      }
     case Op.DELIVER:
       return {
         kind: 'deliver',

@@ -1,6 +1,7 @@
 import { BrokerError } from '@sluice/domain'
+import type { Pass } from '../consume/pass.js'
 import { CursorSource } from './cursor-source.js'
-import type { Mode } from './mode.js'
+import type { Delivery, Mode, ModeParts } from './mode.js'
 
 /**
  * Serves a consumer with `ack: auto`, whose offset advances with each delivery. These steps keep the messages in order,
@@ -16,9 +17,19 @@ import type { Mode } from './mode.js'
  * are out of order, and a response would make the client skip what that partition delivered to the other attempt.
  */
 export const autoAck: Mode = async (parts, pass) => {
+  const source = new CursorSource(parts, pass)
+  // A slow partition must not use up the timeout of the other partitions' pending deliveries.
+  const release = parts.confirmations.hold(() => (source.hasPending ? pass.receipt() : undefined))
+  try {
+    return await deliver(parts, pass, source)
+  } finally {
+    release()
+  }
+}
+
+async function deliver(parts: ModeParts, pass: Pass, source: CursorSource): Promise<Delivery> {
   const { requeues, limits, clock } = parts
   const { consumer, isRetry, startedMs } = pass.request
-  const source = new CursorSource(parts, pass)
   const supersededIn = new Set<number>()
   try {
     if (requeues.hasAny(consumer.id)) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
@@ -28,9 +39,9 @@ export const autoAck: Mode = async (parts, pass) => {
     for (const requeue of source.undelivered)
       requeues.add(requeue, () => supersededIn.add(requeue.raftGroupId))
   }
-  const { undelivered, watch } = source
+  const { undelivered, watch, hasPending: isPending } = source
   const receipt = pass.receipt()
-  if (undelivered.length === 0) return { receipt, watch }
+  if (undelivered.length === 0) return { receipt, isPending, watch }
   if (receipt === undefined) {
     // A paused consumer's response is empty even if a lookup has failed.
     if (consumer.isPaused === true) await requeues.settled(consumer.id, limits.partitionTimeoutMs)
@@ -43,7 +54,7 @@ export const autoAck: Mode = async (parts, pass) => {
     supersededIn.size === 0 &&
     !undelivered.some(({ raftGroupId }) => requeues.isPending(consumer.id, raftGroupId))
   )
-    return { receipt, watch }
+    return { receipt, isPending, watch }
   requeues.addDelivery(receipt)
   await requeues.settled(consumer.id, limits.partitionTimeoutMs)
   throw unknownDelivery()

@@ -1,5 +1,6 @@
 import type { FetchResponse, RequeueCall } from '@sluice/contracts'
 import { BrokerError, type StoredRecord } from '@sluice/domain'
+import { systemClock } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsIn, sizeOfRecord } from '../consume/fetched-records.js'
 import type { Watch } from '../consume/long-poll.js'
@@ -20,6 +21,8 @@ interface Fetched {
 const IN_DOUBT_MS = 5000
 /** The timeout of `lookUp` in a partition that has failed recently. */
 const SUSPECT_LOOKUP_MS = 200
+/** How often a long poll checks whether pending deliveries were requeued, which does not move a partition's end. */
+const PENDING_POLL_MS = 1000
 
 /** Reads the messages after a consumer's offset (cursor). With `ack: auto`, reading also advances the offset. */
 export class CursorSource implements PartitionSource {
@@ -30,6 +33,7 @@ export class CursorSource implements PartitionSource {
   readonly #cursors = new Map<number, number>()
   /** Requeues for the fetched messages that did not fit into the response. */
   readonly #surplus: RequeueCall[] = []
+  #hasPending = false
 
   constructor(parts: ModeParts, pass: Pass) {
     this.#parts = parts
@@ -45,16 +49,25 @@ export class CursorSource implements PartitionSource {
     return [...this.#surplus, ...Array.from(lost, (raftGroupId) => this.#requeueOf(raftGroupId))]
   }
 
+  /** True if a partition has reported pending deliveries of the consumer, to this request or another. */
+  get hasPending(): boolean {
+    return this.#hasPending
+  }
+
   readonly requeues: NonNullable<PartitionSource['requeues']> = {
     isPending: ({ groupId }) => this.#parts.requeues.isPending(this.#pass.request.consumer.id, groupId),
     ended: ({ groupId }, timeoutMs) =>
       this.#parts.requeues.endedIn(this.#pass.request.consumer.id, groupId, timeoutMs),
   }
 
-  readonly watch: Watch = (wake) =>
-    Array.from(this.#cursors, ([raftGroupId, cursor]) =>
+  readonly watch: Watch = (wake) => {
+    const stops = Array.from(this.#cursors, ([raftGroupId, cursor]) =>
       this.#parts.watch.onMessage(raftGroupId, cursor, wake),
     )
+    if (!this.#hasPending) return stops
+    const timer = systemClock.setTimeout(wake, PENDING_POLL_MS)
+    return [...stops, () => systemClock.clearTimeout(timer)]
+  }
 
   /**
    * Fetches again the messages that an earlier attempt of the request received, possibly through another read manager.
@@ -94,7 +107,8 @@ export class CursorSource implements PartitionSource {
 
   async isEmpty({ groupId }: PartitionInfo, timeoutMs: number): Promise<boolean> {
     const request = { isLeased: false, ...this.#pass.identity }
-    const { isEmpty, end } = await this.#parts.partitions.isEmpty(groupId, request, { timeoutMs })
+    const { isEmpty, end, hasPending } = await this.#parts.partitions.isEmpty(groupId, request, { timeoutMs })
+    this.#hasPending ||= hasPending === true
     if (isEmpty) this.#cursors.set(groupId, end)
     return isEmpty
   }
@@ -106,12 +120,23 @@ export class CursorSource implements PartitionSource {
     const autoAck = this.#autoAck
     return this.#parts.partitions.fetch(
       groupId,
-      { messagesMax, bytesMax, autoAck, lookupOnly, consumerId, requestId, attempt, skipDeleted },
+      {
+        messagesMax,
+        bytesMax,
+        autoAck,
+        confirms: autoAck,
+        lookupOnly,
+        consumerId,
+        requestId,
+        attempt,
+        skipDeleted,
+      },
       pass.within(timeoutMs),
     )
   }
 
   async #decode({ groupId }: PartitionInfo, response: FetchResponse): Promise<Fetched> {
+    this.#hasPending ||= response.hasPending === true
     try {
       const records = (await recordsIn(response.batches, [response]))[0]!
       if (records.length === 0) this.#cursors.set(groupId, response.cursor)

@@ -1,6 +1,7 @@
 import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
 import type { Random } from '@sluice/foundation'
 import type { DeliveryReceipt } from '@sluice/contracts'
+import type { Confirmations } from '@sluice/service'
 import type { DeliveryCounts } from '../consume/delivery-counts.js'
 import type { Watch } from '../consume/long-poll.js'
 import type { PartitionWatch } from '../consume/partition-watch.js'
@@ -14,6 +15,7 @@ export interface ModeParts extends PassParts {
   readonly leaseClient: Pick<LeaseClient, 'lease' | 'arrivals' | 'leaseChosen' | 'nextPriorities'>
   readonly watch: PartitionWatch
   readonly requeues: Requeues
+  readonly confirmations: Pick<Confirmations<DeliveryReceipt>, 'hold'>
   readonly deadLetters: Pick<DeadLetters, 'move'>
   readonly members: Pick<MemberPartitions, 'readBy' | 'lastReadBy' | 'watch'>
   readonly counts: DeliveryCounts
@@ -24,6 +26,8 @@ export interface ModeParts extends PassParts {
 export interface Delivery {
   /** Undefined if a lost response would leave nothing to requeue. */
   readonly receipt?: DeliveryReceipt | undefined
+  /** The receipt must be confirmed once the response is sent, or its messages are requeued. */
+  readonly isPending?: boolean | undefined
   /** How long the next message is held by a rate limit, or in case earlier ones arrive. */
   readonly heldMs?: number | undefined
   /** Only with `ack: each`. See `LeasedMessages`. */

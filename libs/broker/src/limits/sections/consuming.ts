@@ -6,6 +6,7 @@ import {
   LEASED_MESSAGES_MAX,
   PARTITION_LEASE_BYTES_MAX,
   PRIORITY_SPANS_MAX,
+  PENDING_DELIVERIES_MAX,
   REMEMBERED_DELIVERIES_MAX,
   ROTATING_KEYS_MAX,
   REVOKED_LEASES_MAX,
@@ -42,7 +43,13 @@ export const CONSUMING: readonly Limit[] = [
     what: 'Deliveries that a cursor remembers for retried requests',
     max: REMEMBERED_DELIVERIES_MAX,
     removedBy: 'Newer deliveries',
-    atLimit: 'The oldest delivery is evicted.',
+    atLimit: 'The oldest delivery is evicted, unless it is pending.',
+  },
+  {
+    what: 'Pending deliveries per consumer and partition, with `ack: auto`',
+    max: PENDING_DELIVERIES_MAX,
+    removedBy: 'The confirmation that the response was sent, or a requeue',
+    atLimit: 'The consumer receives no new messages from the partition.',
   },
   {
     what: 'Leased messages per group and partition',

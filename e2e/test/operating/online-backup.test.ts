@@ -60,7 +60,7 @@ async function withKafka<T>(
 /** What the backup must preserve of the topic `ledger`, which nothing changes during the backup. */
 async function ledgerOf(cluster: LocalCluster, client: Sluice): Promise<object> {
   const get = (route: string): Promise<Readonly<Record<string, unknown>>> => client.request('GET', route)
-  const registration = { topic_name: 'ledger', group: 'audit' }
+  const registration = { topic_name: 'ledger', group: 'audit', ack: 'auto' }
   const { cluster_id, consumer_id } = await client.request('POST', '/consumer/register', registration)
   return {
     inbox: { cluster_id, consumer_id },

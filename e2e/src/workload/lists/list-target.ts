@@ -70,7 +70,10 @@ export class ListTarget {
   }
 
   /** Registers one group in `count` topics, and returns its consumer in each. */
-  groupInTopics(count: number, fields: object = { group: 'paced' }): Promise<readonly Leases['consumer'][]> {
+  groupInTopics(
+    count: number,
+    fields: object = { group: 'paced', ack: 'auto' },
+  ): Promise<readonly Leases['consumer'][]> {
     const register = async (n: number): Promise<Leases['consumer']> => {
       const topic = await this.#topic(`grouped-${n}`, 1, () => [])
       const { consumer_id } = await this.#sluice.request('POST', '/consumer/register', {

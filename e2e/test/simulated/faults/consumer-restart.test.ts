@@ -16,7 +16,7 @@ async function createTopic(topic_name: string): Promise<void> {
 }
 
 async function joinGroup(): Promise<Consumer> {
-  const registration = { topic_name: 'orders', group: 'billing' }
+  const registration = { topic_name: 'orders', group: 'billing', ack: 'auto' }
   const { consumer_id } = await cluster.api.must('POST', '/consumer/register', registration)
   return { consumer_id: Number(consumer_id), topic_name: 'orders' }
 }

@@ -14,7 +14,8 @@ export type SendConfirmations<Receipt> = (batch: {
 }) => Promise<readonly number[]>
 
 /** How long a confirmation waits for others. If the process crashes meanwhile, the messages are redelivered. */
-const BATCH_MS = 100
+const BATCH_MS = 200
+const RETRY_MS = 100
 const RENEWAL_MS = PENDING_TIMEOUT_MS / 5
 const UNCONFIRMED_MAX = 100_000
 /** A partition that is unavailable for this long is lost permanently, or needs an operator. */
@@ -105,7 +106,7 @@ export class Confirmations<Receipt> {
       this.#unconfirmedCount -= tried.length - receipts.length
       if (receipts.length === 0) return
       if (systemClock.monotonic() >= Math.min(givesUpAt, this.#closesAt)) break
-      await delay(BATCH_MS)
+      await delay(RETRY_MS)
     }
     this.#unconfirmedCount -= receipts.length
     this.#lost(receipts)

@@ -84,7 +84,6 @@ class Consumers {
       const { consumer_id } = await cluster.api.must('POST', '/consumer/register', {
         topic,
         group,
-        ack: 'auto',
         ...settings,
       })
       const consumer = { consumer_id: Number(consumer_id), topic }

@@ -134,7 +134,7 @@ test('an unsent response is redelivered alone, although many later ones were sen
   await expectNoRedelivery()
 })
 
-test('a retry receives an unsent response at once, and nobody receives it again', async () => {
+test('a retry receives an unsent response at once, and it is not redelivered', async () => {
   await start()
   await prepareLarge()
   const key = randomId()
@@ -154,7 +154,7 @@ test('a seek past an unsent response is final', async () => {
   await prepareLarge()
   await stall(balancer())
   await restart(balancer())
-  await cluster.api.must('POST', '/consumer/seek', { topic, consumer_id, to: 'latest' })
+  expect((await cluster.api.post('/consumer/seek', { topic, consumer_id, to: 'latest' })).status).toBe(200)
   await expectNoRedelivery()
 })
 

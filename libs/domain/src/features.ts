@@ -136,6 +136,8 @@ export const FEATURE_LEVELS = {
   inheritedLimits: 12,
   /** A manager's HTTP API requires the cluster secret, which older load balancers do not prove there. */
   managerPasses: 12,
+  /** With `ack: auto`, a delivery is pending until its response has been sent, and a new group must name its `ack`. */
+  pendingDeliveries: 12,
 }
 
 type Feature = keyof typeof FEATURE_LEVELS

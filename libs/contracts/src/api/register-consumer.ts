@@ -5,7 +5,7 @@ import {
   type TopicName as Topic,
 } from '@sluice/domain'
 import Type from 'typebox'
-import { type Fields, optional, resettable, type ValuesOf, withDefault } from '../definition/fields.js'
+import { type Fields, optional, resettable, type ValuesOf } from '../definition/fields.js'
 import { defineOperation } from '../definition/operation.js'
 import { validated } from '../definition/request.js'
 import {
@@ -87,6 +87,8 @@ export const START_WARNINGS =
 export interface RegisterConsumerRequest extends TopicRequest {
   readonly start: ConsumerStart | { readonly kind: 'kafka' } | GroupStart | undefined
   readonly ack: 'auto' | 'manual' | 'each'
+  /** The request did not name its `ack`. */
+  readonly omitsAck?: true
   readonly isEphemeral: boolean
   readonly settings: GroupSettingsChange
   /** If absent, the client gets a consumer id of its own. */
@@ -116,10 +118,9 @@ export const registerConsumer = defineOperation({
           START,
           'Where a new consumer starts: at the oldest message (`earliest`, the default), after the newest message (`latest`), or at the first message with this timestamp or a later one. With `kafka`, a new group starts at the committed offsets of the Kafka group with its name. With `{"group": name}`, a new group pauses that group, takes over its unfinished jobs, and inherits the settings that the request omits. While some of them are running, the request fails with `GROUP_NOT_EMPTY`: retry it. Several groups can start from one if their filters do not overlap. A new group must have a `start` if its name belongs to a replaced, a forcibly deleted or a Kafka group of the topic.',
         ),
-        ack: withDefault(
+        ack: optional(
           choice(['auto', 'manual', 'each']),
-          'auto',
-          'The acknowledgement mode. `auto`: delivering a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
+          'The acknowledgement mode, which is required to create a group. Otherwise the default is `auto`. `auto`: sending a message acknowledges it. `manual`: messages are redelivered, to every worker, until their offset is acknowledged. `each`: every message is leased to one worker at a time until it is acknowledged.',
         ),
         ephemeral: ephemeralField,
         other_topics: optional(
@@ -131,7 +132,7 @@ export const registerConsumer = defineOperation({
       },
     },
     (values): RegisterConsumerRequest => {
-      const { topic_name, group, ack, ephemeral, other_topics: otherTopics } = values
+      const { topic_name, group, ack = 'auto', ephemeral, other_topics: otherTopics } = values
       const { start, settings } = startAndSettingsOf(values.start, values)
       if (otherTopics !== undefined && group === undefined)
         throw new BrokerError('INVALID_REQUEST', 'other_topics needs a group', { field: 'other_topics' })
@@ -158,6 +159,7 @@ export const registerConsumer = defineOperation({
         ...topic_name,
         start,
         ack,
+        ...(values.ack === undefined && { omitsAck: true }),
         settings,
         groupName: group,
         isEphemeral: ephemeral,

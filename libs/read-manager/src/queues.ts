@@ -171,7 +171,7 @@ export class Queues {
         lacks: 'group',
         predecessor: takeovers.predecessor(registration, start.groupName),
       }
-    newLeaseTerms(topic, settings)
+    newLeaseTerms(topic, settings, metadata.state.settings)
     if (start === undefined) checkNotRetired(metadata.state, registration)
     if (metadata.state.topic(topic) !== undefined) return { registration, lacks: 'group' }
     if (start?.kind === 'kafka') throw topicNotFound(topic, 'topic_name')

@@ -1,6 +1,5 @@
 import { hadFeature } from '@sluice/domain'
-import type { ConsumerInfo, TopicInfo } from '../entities/entities.js'
-import type { MetadataState } from './metadata-state.js'
+import type { ClusterSettings, ConsumerInfo, TopicInfo } from '../entities/entities.js'
 import type { Change } from './outcome.js'
 import type { ClusterTables } from './tables.js'
 import { successorOf } from './takeovers.js'
@@ -8,8 +7,14 @@ import { successorOf } from './takeovers.js'
 /** Per topic. The oldest name is dropped first. */
 export const RETIRED_GROUPS_MAX = 256
 
+interface NameLookups {
+  readonly settings: ClusterSettings
+  topic(name: string): TopicInfo | undefined
+  successorOf(topic: string, groupName: string): ConsumerInfo | undefined
+}
+
 /** Returns true if a new group with this name needs an explicit start, because workers of an earlier one may return. */
-export function isRetiredName(state: MetadataState, topic: string, groupName: string): boolean {
+export function isRetiredName(state: NameLookups, topic: string, groupName: string): boolean {
   if (!hadFeature(state.settings.featureLevel, 'retiredGroups')) return false
   const isRecorded = state.topic(topic)?.retiredGroups?.includes(groupName) === true
   // A group that was deleted at an earlier level is known only to its successors.

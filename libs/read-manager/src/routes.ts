@@ -121,7 +121,10 @@ function addConsumeRoutes(
       topic,
       ...details,
       ...(groupName === undefined ? {} : { group: groupName }),
-      ...(consumer.predecessors && { replaces: consumer.predecessors.map((one) => one.groupName) }),
+      ...(consumer.predecessors && {
+        replaces: consumer.predecessors.map((one) => one.groupName),
+        replaced_consumer_ids: consumer.predecessors.map((one) => one.id),
+      }),
       ...(ack === 'each' ? { settings: consumerView(consumer, groups).settings } : {}),
       // Clients of the earlier system match on this wording.
       message: `Consumer ID ${consumerId} subscribed to topic ${topic}`,

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import type { Delivery } from '../consume/held/delivery.js'
 import type { Registration } from '../consume/registration/registration.js'
 import { SluiceError } from '../sluice-error.js'
+import { appliedBySql } from './inbox-predecessors.js'
 import { sqlText } from './sql-literal.js'
 import type { SqlSession } from './sql-session.js'
 
@@ -20,7 +21,7 @@ export interface Claim {
   readonly transactionId: string
   /** The value of `sluice.database_instance()`. */
   readonly instance: string
-  /** The deliveries that no earlier transaction has applied. */
+  /** The deliveries that no earlier transaction has applied, in this group or in one that it has replaced. */
   readonly fresh: ReadonlySet<Delivery>
   readonly runs: readonly Run[]
 }
@@ -38,10 +39,10 @@ export async function claim(
   const { registration, group } = claimant
   const fresh = new Set<Delivery>()
   const reused: Delivery[] = []
-  const record = async (runs: readonly Run[]): Promise<readonly string[]> => {
+  const record = async (runs: readonly Run[], inheritedSql = 'NULL'): Promise<readonly string[]> => {
     const calls = runs.map((run) => callOf(run, claimant)).join()
     const result = await session.select(
-      `concat_ws(' ', array_to_string(ARRAY[${calls}], ''), pg_current_xact_id(), sluice.database_instance())`,
+      `concat_ws(' ', array_to_string(ARRAY[${calls}], ''), pg_current_xact_id(), sluice.database_instance(), ${inheritedSql})`,
     )
     const [letters, ...facts] = result!.split(' ')
     let at = 0
@@ -55,12 +56,31 @@ export async function claim(
     return facts
   }
   const runs = runsOf(deliveries, ({ message }) => streamOf(registration, message.partition))
-  const [transactionId, instance] = await record(runs)
+  const [transactionId, instance, inherited] = await record(runs, inheritedSqlOf(registration, runs))
   const separate = runsOf(reused, ({ message, logEpoch = 0 }) =>
     epochStreamOf(streamOf(registration, message.partition), group, logEpoch),
   )
   if (separate.length > 0) await record(separate)
+  if (inherited !== undefined)
+    for (const [i, delivery] of runs.flatMap((run) => run.deliveries).entries())
+      if (inherited[i] === '1') fresh.delete(delivery)
   return { transactionId: transactionId!, instance: instance!, fresh, runs: [...runs, ...separate] }
+}
+
+/** Returns an expression with a digit for each delivery, which is 1 if a replaced group has applied it. */
+function inheritedSqlOf({ clusterId, predecessors }: Registration, runs: readonly Run[]): string | undefined {
+  if (predecessors.length === 0) return undefined
+  const parts = runs.map(({ deliveries }) => {
+    const { message, logEpoch } = deliveries[0]!
+    // Without a log epoch, a row could belong to another message with the same offset.
+    if (logEpoch === undefined) return `repeat('0', ${deliveries.length})`
+    const streams = predecessors.map(({ id, group }) => {
+      const stream = hashOf(`${clusterId}/${id}/${message.partition}`)
+      return { group, streams: [stream, epochStreamOf(stream, group, logEpoch)] }
+    })
+    return appliedBySql(streams, { from: message.offset, count: deliveries.length, logEpoch })
+  })
+  return `array_to_string(ARRAY[${parts.join()}], '')`
 }
 
 /** Identifies a consumer. A topic or group that is created again has another one. */

@@ -188,6 +188,9 @@ export const registerConsumer = defineOperation({
     replaces: Type.Optional(
       List(GroupName, 'The groups whose jobs this one has taken over, directly or not, newest first.'),
     ),
+    replaced_consumer_ids: Type.Optional(
+      List(Positive('Id of the consumer.'), 'The consumer id of each group in `replaces`.'),
+    ),
     left_behind: LeftBehind,
     settings: Type.Optional(EffectiveSettings),
     warnings: Warnings(START_WARNINGS, 'Warnings about the start of the group.'),

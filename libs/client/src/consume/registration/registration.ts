@@ -31,6 +31,8 @@ export interface Registration {
   readonly clusterId: string
   /** The topic's creation time, a slash, and an id of the cluster's latest restore. Undefined without leases. */
   readonly lineage?: string | undefined
+  /** The groups that this one has replaced. A cluster of 0.10.0 reports none. */
+  readonly predecessors: readonly { readonly id: number; readonly group: string }[]
   readonly isGroup: boolean
   readonly group?: string | undefined
   readonly workerName?: string | undefined
@@ -127,6 +129,10 @@ export async function register(request: RegistrationRequest, signal: AbortSignal
     ephemeral,
     clusterId: response['cluster_id'] as string,
     lineage: response['topic_lineage'] as string | undefined,
+    predecessors: ((response['replaced_consumer_ids'] ?? []) as readonly number[]).map((id, i) => ({
+      id,
+      group: (response['replaces'] as readonly string[])[i]!,
+    })),
     isGroup: group !== undefined,
     group,
     workerName: group === undefined ? undefined : (options.workerName ?? processName()),

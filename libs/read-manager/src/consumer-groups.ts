@@ -23,7 +23,7 @@ import {
 } from '@sluice/metadata'
 import type { ConsumerOffsets, PartitionPosition, ResolvedStart } from './consumer-offsets.js'
 import { GroupNotFound } from './group-not-found.js'
-import { checkNotRetired } from './implicit-start.js'
+import { checkNotRetired, checkReplaces } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { GroupTakeovers } from './group-takeovers.js'
 import { type LeftBehind, leftBehindText } from './jobs/left-behind.js'
@@ -96,6 +96,7 @@ export class ConsumerGroups {
     const known = this.#metadata.state.consumerOfGroup(topic, groupName)
     const [consumer, startWarnings] = known === undefined ? await this.#start(registration) : [known, []]
     checkJoin(consumer, registration)
+    checkReplaces(this.#metadata.state, consumer, registration.start)
     const isChange = changedSettings(consumer, completedChange(consumer, settings)).length > 0
     if (isChange || newKeysOf(consumer, settings).length > 0) await this.#change(consumer, settings, by)
     await this.#noteHost(consumer, registration.host)

@@ -19,7 +19,7 @@ import { type ConsumerOffsets, PAUSE_PROPAGATION_MS } from './consumer-offsets.j
 import { givenKeysField } from './given-keys.js'
 import { GroupNotFound } from './group-not-found.js'
 import type { GroupTakeovers } from './group-takeovers.js'
-import { checkNotRetired } from './implicit-start.js'
+import { checkNotRetired, checkReplaces } from './implicit-start.js'
 import { inheritedPauseWarnings } from './inherited-pause-warnings.js'
 import type { KafkaNamesakes, Warnings } from './kafka-namesakes.js'
 import {
@@ -99,6 +99,8 @@ export class Queues {
       const warnings = await this.#share(creation, members)
       if (warnings === undefined) continue
       const groups = this.#groupsOf(creation)
+      // A worker may have created the group during the attempt.
+      for (const group of groups) checkReplaces(metadata.state, group, start)
       for (const { id } of groups) activity.seen('consumer', id)
       const reports = await Promise.all(
         (start?.kind === 'group' ? groups : []).map((group) => this.#parts.groups.takeoverReport(group)),
@@ -163,6 +165,7 @@ export class Queues {
     const known = metadata.state.consumerOfGroup(topic, groupName)
     if (known !== undefined) {
       checkJoin(known, registration)
+      checkReplaces(metadata.state, known, start)
       return { registration, lacks: 'nothing' }
     }
     if (start?.kind === 'group')

@@ -126,7 +126,7 @@ function addTopicRoutes(app: FastifyInstance, { administration, cluster }: Route
     const { topic, isCreated, withheld } = await administration.createTopic(request, askerOf(http))
     const warning = {
       code: 'SETTING_WITHHELD',
-      message: `Topic ${topic.name} already has messages, so it did not get ${withheld.map(currentNameOf).join(', ')}. Alter the topic if you want that.`,
+      message: `Topic ${topic.name} already has messages or other partitions, so it did not get ${withheld.map(currentNameOf).join(', ')}. Alter the topic if you want that.`,
     }
     return {
       topic: topic.name,

@@ -91,6 +91,20 @@ async function deleteGroup({ force = false } = {}): Promise<void> {
   })
 }
 
+test('a paused worker keeps its group from being deleted as idle', async () => {
+  await start()
+  const app = application()
+  await app.queue().add('send', 'once')
+  const worker = app.worker()
+  await eventually(() => expect(app.ran).toEqual(['once']))
+  await worker.pause()
+  await delay(60_000)
+  await expect(deleteGroup()).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
+  worker.resume()
+  await delay(NOTICE_MS)
+  expect([app.ran, app.errors]).toEqual([['once'], []])
+})
+
 describe('with a key that lacks admin', () => {
   test('a process adds duplicates to a new queue, and its own worker then starts at once', async () => {
     await start()

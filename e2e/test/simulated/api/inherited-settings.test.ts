@@ -76,3 +76,14 @@ test('only a filter of null, or --filter none, drops the inherited one', async (
   const flags = ['--group', 'all', '--from', 'group:workers', '--filter', 'none', '--no-follow']
   expect(await runSluice(['consume', 'cli', ...flags], cluster)).toEqual({ code: 0, output: 'other\n' })
 })
+
+test('a replacement fails if a worker has created the new group first', async () => {
+  await sluice.queue('overtaken').create()
+  await joinGroup(sluice, 'overtaken', { group: 'next' })
+  const mismatch = { code: 'GROUP_MISMATCH', message: expect.stringContaining('has not replaced workers') }
+  for (const ifMissing of [false, true])
+    await expect(replace('overtaken', 'workers', 'next', { ifMissing })).rejects.toMatchObject(mismatch)
+  const joining = joinGroup(sluice, 'overtaken', { group: 'next', start: { group: 'workers' } })
+  await expect(joining).rejects.toMatchObject(mismatch)
+  expect(await sluice.queue('overtaken').isPaused()).toBe(false)
+})

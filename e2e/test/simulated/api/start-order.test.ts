@@ -201,3 +201,14 @@ test("create({ ifMissing }) sets no period over finished messages, or against an
   const topics = await Promise.all(['stored', 'removed', 'unread'].map(topicOf))
   expect(topics.map((topic) => topic['retention_acked_ms'])).toEqual([undefined, undefined, HOUR])
 })
+
+test('createTopic() withholds a compaction that needs force', async () => {
+  await start()
+  await startWorker('grown')
+  await sluice.alterTopic('grown', { partitions: 3 })
+  const takeWarnings = recordWarnings()
+  await sluice.createTopic('grown', { compacted: true })
+  await delay(1)
+  expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_SETTING_WITHHELD: /)])
+  expect((await sluice.describeTopic('grown')).compacted).toBeFalsy()
+})

@@ -83,6 +83,23 @@ test.each([2 * HOUR, null])("the topic's own period %s stays", async (retentionA
   expect((await sluice.describeTopic(topic)).retentionAckedMs).toBe(retentionAckedMs ?? undefined)
 })
 
+test("a period that is longer than the topic's own applies, as it does for a new group", async () => {
+  await sluice.createTopic(topic, { retentionAckedMs: HOUR })
+  await sluice.createTopic(`${topic}.dead`, { retentionMs: HOUR })
+  await joinGroup(sluice, topic)
+  await fill({ retentionAckedMs: 168 * HOUR, deadLetterRetentionMs: 168 * HOUR })
+  expect(await sluice.describeTopic(topic)).toMatchObject({ retentionAckedMs: 168 * HOUR })
+  expect(await sluice.describeTopic(`${topic}.dead`)).toMatchObject({ retentionMs: 168 * HOUR })
+})
+
+test("an operator's fixed delay does not become a backoff", async () => {
+  await sluice.queue(topic).create()
+  await alter({ retry_delay_ms: 60_000 })
+  const before = await settingsOf()
+  await fill({ backoffMs: 1000 })
+  expect(await settingsOf()).toEqual(before)
+})
+
 test('no period shortens the retention of stored messages, and a warning says so', async () => {
   const takeWarnings = recordWarnings()
   const job = sluice.job(await sluice.publish(topic, 'pay'))

@@ -164,6 +164,10 @@ export class Feed {
     await Promise.all(this.#workers)
   }
 
+  get isFetching(): boolean {
+    return this.#fetching !== undefined
+  }
+
   get #fetching(): Fetching | undefined {
     return this.#state.kind === 'fetching' ? this.#state : undefined
   }

@@ -33,6 +33,8 @@ const COLLECTING_MS = { steady: 100, backlog: 3000 }
 /** The form of the tokens of BullMQ's main loop: the worker's id and a counter. */
 const MAIN_LOOP_TOKEN = /^[\da-f-]{36}:\d+$/
 const ERROR_PAUSE_MS = 1000
+/** A third of the idle time after which `sluice group delete` takes a group for unused. */
+const HEARTBEAT_MS = 3000
 const STALLED_IDS_MAX = 10_000
 
 /**
@@ -56,6 +58,8 @@ export class JobSource {
   #timer: NodeJS.Timeout | undefined
   #consumerId: number | undefined
   #interruptionCount = 0
+  /** In monotonic milliseconds. */
+  #heartbeatDueAt = 0
   #isClosed = false
   #hasFinishedJobs = false
   /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
@@ -255,15 +259,8 @@ export class JobSource {
    * publishes `drained`.
    */
   async #backlog(): Promise<'none' | 'leased' | 'waiting'> {
-    const { sluice, topic, events } = this.#queue
-    this.#consumerId ??= (await this.#queue.group()).consumer_id
-    const response = await sluice
-      .request('GET', `/consumer/lag?topic=${topic}&consumer_id=${this.#consumerId}`)
-      .catch((error: unknown) => {
-        this.#consumerId = undefined
-        throw error
-      })
-    const { lag = 0, leased = 0, backing_off: backingOff = 0 } = response as Record<string, number>
+    const { events } = this.#queue
+    const { lag = 0, leased = 0, backing_off: backingOff = 0 } = await this.#readLag()
     const hasWaiting =
       lag > leased + backingOff || (backingOff > 0 && (await dueRetries(this.#queue, 100)).length > 0)
     if (!hasWaiting && leased + backingOff === 0 && this.#hasFinishedJobs) {
@@ -277,6 +274,26 @@ export class JobSource {
     const { takenCount } = this.#feed
     if (takenCount === 0 && lag > 0 && (await this.#hasLease())) return 'waiting'
     return leased > takenCount ? 'leased' : 'none'
+  }
+
+  async #readLag(): Promise<Record<string, number>> {
+    const { sluice, topic } = this.#queue
+    this.#consumerId ??= (await this.#queue.group()).consumer_id
+    const response = await sluice
+      .request('GET', `/consumer/lag?topic=${topic}&consumer_id=${this.#consumerId}`)
+      .catch((error: unknown) => {
+        this.#consumerId = undefined
+        throw error
+      })
+    return response as Record<string, number>
+  }
+
+  /** A paused worker sends no other request. If its group were deleted as idle, its resume would rerun every job. */
+  #keepGroupActive(now: number): void {
+    if (!this.#feed.isFetching && now < this.#heartbeatDueAt) return
+    this.#heartbeatDueAt = now + HEARTBEAT_MS
+    // The next fetch reports a failure that lasts.
+    if (!this.#feed.isFetching) this.#readLag().catch(() => undefined)
   }
 
   /** Returns whether one of the 100 newest active jobs is leased to this worker. */
@@ -321,6 +338,7 @@ export class JobSource {
     this.#feed.releaseUnclaimed()
     this.#housekeeping.tick()
     const [now, dueAt] = [performance.now(), this.#leasedUntil]
+    this.#keepGroupActive(now)
     for (const lock of this.#ownLocks()) {
       if (now <= lock.tickDueAt) lock.tickDueAt = dueAt
       if (lock.expiresAt < now) void this.#stall(lock)

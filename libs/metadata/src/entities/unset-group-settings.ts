@@ -31,16 +31,19 @@ export function unsetPartOfGroup(
   const letterTopic = unset.has('deadLetterTopic') ? change.deadLetterTopic! : group.leases!.deadLetterTopic
   for (const key of SHARED_KEYS) {
     const topic = state.topic(key === 'retentionMs' ? letterTopic : group.topic)
-    const hasOwn =
-      topic !== undefined && ownPeriodMsOf(topic, key) !== null && !defaultKeysOf(topic).includes(key)
-    if (hasOwn || topic?.givenKeys?.includes(key) === true) unset.delete(GROUP_KEYS[key])
+    if (topic !== undefined && overrules(topic, key, change[GROUP_KEYS[key]] ?? 0))
+      unset.delete(GROUP_KEYS[key])
   }
-  const part: ConsumerChange = Object.fromEntries(
-    Object.entries(change).filter(([key]) => unset.has(key as GroupSettingKey)),
-  )
-  // Exponential backoff would otherwise replace a delay of 0 with its first delay.
-  const keepsDelay = part.retryBackoff !== undefined && group.givenKeys!.includes('retryDelayMs')
-  return keepsDelay ? { ...part, retryDelayMs: group.leases!.retry.delayMs } : part
+  // A delay that was given without a growth or a jitter is a fixed one.
+  if (group.givenKeys!.includes('retryDelayMs'))
+    for (const key of ['retryBackoff', 'retryJitter'] as const) unset.delete(key)
+  return Object.fromEntries(Object.entries(change).filter(([key]) => unset.has(key as GroupSettingKey)))
+}
+
+/** Returns true if a request has removed the topic's period, or has set one that is at least as long. The longer one applies. */
+function overrules(topic: TopicInfo, key: (typeof SHARED_KEYS)[number], periodMs: number): boolean {
+  const ownMs = defaultKeysOf(topic).includes(key) ? null : ownPeriodMsOf(topic, key)
+  return ownMs === null ? topic.givenKeys?.includes(key) === true : ownMs >= periodMs
 }
 
 /** Returns the periods of a change that are shorter than those in effect, each with the topic whose data it would delete. */

@@ -3,6 +3,7 @@ import { type RetentionKey, TOPIC_SETTINGS, type TopicSettingsChange } from '@sl
 import type { CommandOf } from '../command/command.js'
 import type { PartitionInfo, TopicInfo } from '../entities/entities.js'
 import { isWorkerGroup, SHARED_KEYS } from '../entities/group-periods.js'
+import { keyMoveText } from '../entities/key-moves.js'
 import {
   defaultKeysOf,
   withoutDefaultRetention,
@@ -32,7 +33,7 @@ interface SettingsPlan {
   readonly own: TopicSettingsChange
   /** Inherited limits that get a longer value. As the topic's own, they would delete the unfinished jobs that it stores. */
   readonly extended: TopicSettingsChange
-  /** The settings that would shorten the retention of stored messages. */
+  /** The settings that would shorten the retention of stored messages, or that need `force`. */
   readonly withheld: readonly Key[]
   /** As in a new topic, a retention or compaction replaces all of the cluster's defaults. */
   readonly replacesDefaults: boolean
@@ -55,7 +56,8 @@ export function fillTopic(tables: ClusterTables, command: Fill): MetadataOutcome
   if (replicationFactor > topic.replicationFactor && replicationFactor > tables.placeable().length)
     return tooFewBrokers(tables, replicationFactor)
 
-  const plan = planSettings(tables, topic, command, unset.settings ?? {})
+  const rehashed = { ...topic, keyPartitions: partitions ?? topic.keyPartitions }
+  const plan = planSettings(tables, rehashed, command, unset.settings ?? {})
   const fields = plan.withheld.map((key) => TOPIC_SETTINGS[key].field)
   const result = { withheld: partitions === wanted ? fields : ['partitions', ...fields] }
   const layout = { ...others, ...(partitions !== undefined && { partitions }) }
@@ -102,14 +104,24 @@ function tooLate({ name, partitions, keyPartitions }: TopicInfo, count: number):
 }
 
 function planSettings(
-  { consumers }: ClusterTables,
+  { consumers, settings: { featureLevel } }: ClusterTables,
   topic: TopicInfo,
   command: Fill,
   unset: TopicSettingsChange,
 ): SettingsPlan {
   const isStoring = command.isEmpty !== true
   const keys = Object.keys(unset) as Key[]
-  const withheld = keys.filter((key) => isStoring && shortensRetention(topic, { [key]: unset[key] }))
+  const compacted = { ...topic, settings: { ...topic.settings, retentionByKey: true } }
+  // A request that passes a growth itself has consented to it, as for a new topic.
+  const revivesKeys =
+    unset.retentionByKey === true &&
+    command.growth === undefined &&
+    keyMoveText(topic, compacted, undefined, featureLevel) !== undefined
+  const withheld = keys.filter(
+    (key) =>
+      (isStoring && shortensRetention(topic, { [key]: unset[key] })) ||
+      (key === 'retentionByKey' && revivesKeys),
+  )
   const keepsJobs = isStoring && sharersOf(consumers, topic.name, 'retentionAckedMs').some(isWorkerGroup)
   const isExtension = (key: Key): boolean =>
     keepsJobs &&

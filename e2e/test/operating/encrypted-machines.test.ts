@@ -115,6 +115,26 @@ test('a new cluster is encrypted on every port, and replaces its certificates wh
   expect(await run(2, 'consume orders --no-follow')).toBe(sent)
   expect(await run(3, 'verify')).toMatch(/orders.* same/)
   expect(await run(3, 'status')).toContain(`public address https://127.0.0.3:${port}`)
+
+  // An operator's own machine has the secret and the CA, but no certificate.
+  const env = {
+    SLUICE_CLUSTER_SECRET_FILE: fileOf(2, 'cluster.secret'),
+    SLUICE_TLS_CA_FILE: fileOf(2, 'ca.pem'),
+  }
+  const verify = new NodeProcess(
+    [
+      CLI,
+      'verify',
+      '--broker',
+      ...[2, 3].map((id) => `127.0.0.${id}:${port + 1}`),
+      '--data-dir',
+      fileOf(9, ''),
+    ],
+    env,
+  )
+  running.set(9, verify)
+  await verify.logged('orders')
+  expect(verify.output).toMatch(/orders.* same/)
 })
 
 test('a plaintext cluster stays in plaintext until three rolling restarts encrypt it', async () => {
@@ -134,6 +154,7 @@ test('a plaintext cluster stays in plaintext until three rolling restarts encryp
   await expect(start(3, '--tls accept')).rejects.toThrow('copy the file ca.key')
   copyFileSync(fileOf(2, 'ca.key'), fileOf(3, 'ca.key'))
   await restart(3, '--tls accept')
+  await expect(start(4, joining(2))).rejects.toThrow('Add "--tls accept"')
   for (const id of [2, 3]) await restart(id, '--tls auto', { SLUICE_TLS_OPTIONAL: 'true' })
   expect(await plaintextStatus(3)).toBe(200)
   for (const id of [2, 3]) await restart(id, '')

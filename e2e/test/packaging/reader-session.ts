@@ -66,7 +66,8 @@ export class ReaderSession {
   }
 
   static async start({ single = false } = {}): Promise<ReaderSession> {
-    const cluster = await LocalCluster.start({ single })
+    // Like a reader's, the cluster generates its secret.
+    const cluster = await LocalCluster.start({ single, env: { SLUICE_CLUSTER_SECRET: '' } })
     const ports = new Map([
       ['8080', cluster.port],
       ['9092', Number(cluster.kafkaBrokers[0]!.split(':')[1])],

@@ -8,6 +8,8 @@ export interface PeersView {
   /** This broker's version. */
   readonly version: string
   readonly feature_level: number
+  /** Set if this broker connects to its peers without TLS. Version 0.10.0 omits it. */
+  readonly calls_in_plaintext?: true
   readonly brokers: readonly {
     readonly broker_id: number
     readonly host: string

@@ -271,7 +271,7 @@ function certificateRemedy(socket: Socket): string {
   // Despite its declared type, `authorizationError` is OpenSSL's error code.
   if (socket instanceof TLSSocket && String(socket.authorizationError) === 'INVALID_PURPOSE')
     return "the caller's certificate does not allow clientAuth: add that extended key usage to it and its CAs"
-  return 'this process accepts internal connections only over TLS, with a certificate of its cluster: set SLUICE_TLS_CA_FILE, SLUICE_TLS_CERT_FILE and SLUICE_TLS_KEY_FILE on the caller'
+  return 'this process accepts internal connections only over TLS, with a certificate of its cluster: set SLUICE_TLS_CA_FILE, SLUICE_TLS_CERT_FILE and SLUICE_TLS_KEY_FILE on the caller, or start its machine with --tls auto'
 }
 
 function headerLines(headers: Readonly<Record<string, string>>): string {

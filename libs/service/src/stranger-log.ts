@@ -16,7 +16,7 @@ export function strangerLog(logger: Logger): (peer: RpcPeer) => void {
     toldAt = now
     logger.warn(
       { caller: nodeId, remoteAddress, build, refused: count },
-      'rejected a process that does not know the cluster secret',
+      'rejected a process that lacks the cluster secret, or TLS with a certificate of the cluster',
     )
   }
 }

@@ -1,14 +1,12 @@
-import {
-  EnvReader,
-  fetchWithProof,
-  type HttpRequestInit,
-  readCredentials,
-  type Credentials,
-} from '@sluice/service'
+import { createSecureContext } from 'node:tls'
+import { EnvReader, fetchWithProof, type HttpRequestInit, readCredentials } from '@sluice/service'
+import { readKeyFile } from '../data-directory/admin-key.js'
 import { namesClusterSecret, withClusterSecret } from '../data-directory/cluster-secret.js'
 import { dataPaths } from '../data-directory/data-paths.js'
-import { withRecordedTls } from '../machine/tls-env.js'
+import { hasOwnCertificate, withRecordedTls } from '../machine/tls-env.js'
 import { readSettings, type SettingsFlags } from '../settings/settings.js'
+
+type Credentials = Parameters<typeof fetchWithProof>[2]
 
 /**
  * Sends an HTTP request directly to a broker, such as `127.0.0.1:7001`, authenticated with the cluster's credentials.
@@ -36,10 +34,13 @@ function withStoredSecret(env: NodeJS.ProcessEnv, { dataDir }: SettingsFlags): N
   return withClusterSecret(env, dataPaths(dataDirectory))
 }
 
-/** @throws ConfigError */
+/** Without a certificate, a CA only verifies the brokers, which then ask for the secret. @throws ConfigError */
 function credentialsOf(env: NodeJS.ProcessEnv): Credentials {
-  const reader = new EnvReader(env)
+  const caFile = hasOwnCertificate(env) ? '' : (env['SLUICE_TLS_CA_FILE']?.trim() ?? '')
+  const reader = new EnvReader(caFile === '' ? env : { ...env, SLUICE_TLS_CA_FILE: '' })
   const credentials = readCredentials(reader)
   reader.finish()
-  return credentials
+  if (caFile === '') return credentials
+  const context = createSecureContext({ ca: readKeyFile(caFile) })
+  return { secrets: credentials.secrets, tls: { isMutual: true, takesPlain: false, context } }
 }

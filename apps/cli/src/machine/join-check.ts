@@ -103,6 +103,10 @@ export class JoinCheck {
     )
       throw new StartRejectedError(`The secrets in the join token differ from those of ${name}; ${remedy}`)
     checkLevel(name, view)
+    if (view.calls_in_plaintext === true && credentials.tls?.isMutual === true && !credentials.tls.takesPlain)
+      throw new StartRejectedError(
+        `Cannot join ${name}: it still connects to other machines in plaintext, which this machine would reject. Add "--tls accept", or finish encrypting the cluster first`,
+      )
     if (!view.has_quorum)
       throw new StartRejectedError(
         `Cannot join ${name}: it has no quorum among the cluster's machines (${view.brokers.map(addressText).join(', ')}). ${QUORUM_REMEDY}`,

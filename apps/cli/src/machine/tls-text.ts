@@ -11,7 +11,7 @@ export function describeTls(env: Readonly<Record<string, string>>, paths: DataPa
     !isAnySet(env, ['LOAD_BALANCER_TLS_CERT_FILE'])
   const trust = [
     '',
-    `Clients on other machines need a copy of ${paths.caCertificate}, which is not secret:`,
+    `Clients on other machines need an access key, and a copy of ${paths.caCertificate}, which is not secret:`,
     `CLI      sluice topic list --url ${url} --ca-file ca.pem`,
     `Node     new Sluice('${url}', { caFile: 'ca.pem' })`,
     `Python   Sluice("${url}", ca_file="ca.pem")`,

@@ -38,6 +38,7 @@ async function peersOf({ credentials, keys }: BrokerConfig, { member }: Membersh
     has_quorum: hasQuorum,
     version: BUILD_VERSION,
     feature_level: state.settings.featureLevel,
+    ...(credentials.tls?.isMutual !== true && { calls_in_plaintext: true }),
     admin_key_proof: credentials.secrets.prove(adminKeyStatement(keys.adminKeyHash ?? '')),
     brokers: state.brokers().map((broker) => ({
       broker_id: broker.id,

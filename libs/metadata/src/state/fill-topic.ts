@@ -111,7 +111,7 @@ function planSettings(
 ): SettingsPlan {
   const isStoring = command.isEmpty !== true
   const keys = Object.keys(unset) as Key[]
-  const compacted = { ...topic, settings: { ...topic.settings, retentionByKey: true } }
+  const compacted: TopicInfo = { ...topic, settings: { ...topic.settings, retentionByKey: true } }
   // A request that passes a growth itself has consented to it, as for a new topic.
   const revivesKeys =
     unset.retentionByKey === true &&

@@ -210,5 +210,5 @@ test('createTopic() withholds a compaction that needs force', async () => {
   await sluice.createTopic('grown', { compacted: true })
   await delay(1)
   expect(takeWarnings()).toEqual([expect.stringMatching(/^SLUICE_SETTING_WITHHELD: /)])
-  expect((await sluice.describeTopic('grown')).compacted).toBeFalsy()
+  expect(await topicOf('grown')).not.toHaveProperty('retention_by_key')
 })

@@ -161,7 +161,7 @@ test('at the registration limit, the library and groups work, and pruning makes 
   expect([await count({ inactive_ms: 3_600_000 }), await count({ dry_run: true })]).toEqual([0, consumers])
   await expect(count({ topic: 'misspelt' })).rejects.toThrow('TOPIC_NOT_FOUND')
   expect(await client('prune', '--topic', topic)).toEqual({ producers: 1, consumers, dry_run: false })
-  expect(await client('list', '--topic', topic)).toMatchObject({ clients: [group] })
+  expect(await client('list', '--topic', topic)).toMatchObject({ clients: [{ topic, group: group.group }] })
   expect(await count({ include_groups: true })).toBe(1)
   expect((await clientsOf('bystander')).filter(({ ephemeral }) => !ephemeral)).toHaveLength(1)
   await api.registerProducer(topic)

@@ -72,7 +72,7 @@ class WorkOptions(TypedDict, total=False):
     retry_backoff: Literal["fixed", "exponential"] | None
     #: The maximum retry delay with exponential backoff. Default: one hour.
     retry_delay_max: Duration | None
-    #: Shortens each retry delay by a random amount of up to half. Default `True`, unless `retry_delay` is set.
+    #: Shortens each retry delay randomly, by up to half. Default `True`, unless `retry_delay` is set.
     retry_jitter: bool | None
     #: Deliveries per second to all workers together. 0 removes the limit.
     rate_limit: float | None

@@ -18,7 +18,7 @@ import {
   planLimits,
 } from '@sluice/metadata'
 import { brokerStatuses } from './broker-statuses.js'
-import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
+import { METADATA_TIMEOUT_MS } from '../produce/metadata-timeout.js'
 
 export interface ProposedPlan {
   readonly moves: readonly MoveOrder[]

@@ -3,7 +3,7 @@ import { CLUSTER_PROTOCOL } from '@sluice/contracts'
 import { type BrokerId, BrokerError, toBrokerId } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import { type BrokerInfo, type FeatureRange, supports } from '@sluice/metadata'
-import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
+import { METADATA_TIMEOUT_MS } from '../produce/metadata-timeout.js'
 
 const JOIN_TRIES_MAX = 5
 const JOIN_RETRY_MS = 100

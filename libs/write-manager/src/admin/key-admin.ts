@@ -4,7 +4,7 @@ import type { CreateAccessKeyRequest } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
 import type { AccessKey } from '@sluice/metadata'
-import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
+import { METADATA_TIMEOUT_MS } from '../produce/metadata-timeout.js'
 
 export class KeyAdministration {
   readonly #metadata: Pick<ClusterClient['metadata'], 'state' | 'refresh' | 'propose'>

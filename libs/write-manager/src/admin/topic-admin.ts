@@ -27,7 +27,7 @@ import {
   unsetPartOf,
 } from '@sluice/metadata'
 import { type DeletedClients, deleteDeadClients } from './client-deletion.js'
-import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
+import { METADATA_TIMEOUT_MS } from '../produce/metadata-timeout.js'
 
 interface TopicCreation {
   readonly topic: TopicInfo

@@ -2,7 +2,7 @@ import type { MetadataFollower } from '@sluice/broker-client'
 import type { MessageInput, ProduceRequest } from '@sluice/contracts'
 import { withOutcome } from '@sluice/domain'
 import type { Clock } from '@sluice/foundation'
-import { METADATA_TIMEOUT_MS } from '../admin/metadata-timeout.js'
+import { METADATA_TIMEOUT_MS } from './metadata-timeout.js'
 
 type Metadata = Pick<MetadataFollower, 'state' | 'propose'>
 

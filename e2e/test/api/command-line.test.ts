@@ -370,7 +370,7 @@ test('a group resumes at its position, and can be described, moved, paused and d
   await respond('sluice group resume billing')
   expect(await respond('sluice consume jobs --group billing --no-follow >rest && cat rest')).toBe('c\nd\n')
   expect((await type('sluice group delete billing')).errors).toContain('pass --topic or --all-topics')
-  await respond('sluice group delete billing --topic jobs')
+  expect(await type('sluice group delete billing --topic jobs')).toMatchObject({ code: 0 })
   expect(await type('sluice group describe billing')).toMatchObject({
     code: 1,
     errors: 'no topic has a group billing\n',

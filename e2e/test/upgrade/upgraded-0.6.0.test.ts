@@ -51,7 +51,7 @@ const replacedGroup: Scenario = async ({ sluice: old }) => {
 
 const deletedGroup: Scenario = async ({ sluice: old }) => {
   const { replaced, next, failed } = await replaceGroup(old, 'deleted')
-  await replaced.send('deregister', { force: true })
+  await replaced.send('deregister')
   for (const job of failed) await reaches(old, job, 'unknown')
 
   return async ({ sluice }) => {

@@ -141,7 +141,7 @@ const deletedGroups: Scenario = async ({ sluice: old }) => {
     await failJob(old, topic, 'mail')
     const billing = await joinGroup(old, topic, { group: 'billing' })
     await billing.drain()
-    await billing.send('deregister', { force: true })
+    await billing.send('deregister')
   }
 
   return async ({ sluice }) => {

@@ -100,7 +100,7 @@ test('a paused worker keeps its group from being deleted as idle', async () => {
   await worker.pause()
   await delay(60_000)
   await expect(deleteGroup()).rejects.toMatchObject({ code: 'GROUP_NOT_EMPTY' })
-  worker.resume()
+  await worker.resume()
   await delay(NOTICE_MS)
   expect([app.ran, app.errors]).toEqual([['once'], []])
 })

@@ -65,6 +65,8 @@ const MINUTE_MS = 60_000
 
 /** Added to a manager's own timeouts, so that its response can still arrive. */
 const MARGIN_MS = 5000
+/** Leaves room for the other requests among the 65,536 that may be in flight to one read manager. */
+const POLLS_MAX = 60_000
 
 /**
  * Default timeouts and size limits are derived from the managers' settings, so that a manager times out first, and the
@@ -116,6 +118,7 @@ export function readLoadBalancerConfig(env: NodeJS.ProcessEnv): LoadBalancerConf
       requestTimeoutMs,
       waitTimeoutMs,
       requestsMax: reader.integer('LOAD_BALANCER_CALLS_MAX', { min: 1, max: 1_000_000, fallback: 4096 }),
+      pollsMax: reader.integer('LOAD_BALANCER_POLLS_MAX', { min: 1, max: POLLS_MAX, fallback: POLLS_MAX }),
       responseBytesMax: bytes('LOAD_BALANCER_RESPONSE_BYTES_MAX', KIB, 128 * MIB),
     },
     managers: {

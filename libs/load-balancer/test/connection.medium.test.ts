@@ -31,6 +31,7 @@ describe('a running load balancer', () => {
     world = await RelayWorld.start({
       SLUICE_BODY_BYTES_MAX: String(MESSAGE_BYTES_MAX),
       LOAD_BALANCER_BODIES_BYTES_MAX: String(1024 * 1024),
+      LOAD_BALANCER_POLLS_MAX: '5000',
     })
   })
   beforeEach(() => {
@@ -138,6 +139,21 @@ describe('a running load balancer', () => {
     })
     connection.send(cancelFrame(0))
     expect(await connection.request(ACK, {})).toMatchObject({ status: 200 })
+  })
+
+  test('limits long polls separately, so that they block no publish or ack', async () => {
+    const connection = await world.connect()
+    const poll = { ...HOLD, wait_ms: 30_000 }
+    for (let from = 0; from < 5000; from += 1000)
+      connection.send(...Array.from({ length: 1000 }, (_, i) => requestFrame(from + i, CONSUME, poll)))
+    await world.received(5000)
+    for (const operation of [PRODUCE, ACK, CONSUME])
+      expect(await connection.request(operation, {})).toMatchObject({ status: 200 })
+    expect(await connection.request(CONSUME, { wait_ms: 1 })).toMatchObject({
+      json: { code: 'OVERLOADED', message: expect.stringContaining('5000 long polls') },
+    })
+    connection.send(cancelFrame(0))
+    expect(await connection.request(CONSUME, { wait_ms: 1 })).toMatchObject({ status: 200 })
   })
 
   test('counts large bodies against the memory budget until their requests end', async () => {

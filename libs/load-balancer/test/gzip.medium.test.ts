@@ -96,7 +96,13 @@ describe('a client that disconnects while its response is compressed', () => {
       relay: () => ({ call: () => Promise.resolve(reply) }),
     }
     const forwarder = new Forwarder(
-      { requestTimeoutMs: 60_000, waitTimeoutMs: 60_000, requestsMax: 1, responseBytesMax: 1000 },
+      {
+        requestTimeoutMs: 60_000,
+        waitTimeoutMs: 60_000,
+        requestsMax: 1,
+        pollsMax: 1,
+        responseBytesMax: 1000,
+      },
       {
         clock: systemClock,
         attemptClock: new AttemptClock(systemClock),

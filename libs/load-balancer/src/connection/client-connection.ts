@@ -23,7 +23,7 @@ interface Client {
   readonly authorization: string | undefined
 }
 
-/** In flight per connection. Further requests are rejected with OVERLOADED. */
+/** In flight per connection, without long polls. Further requests are rejected with OVERLOADED. */
 const REQUESTS_MAX = 1024
 /** The number of consume responses whose messages a late cancellation can still requeue. */
 const RECEIPTS_MAX = 64
@@ -38,6 +38,7 @@ export class ClientConnection {
   readonly #transport: Socket
   readonly #authorization: string
   readonly #open = new Map<number, FrameRequest>()
+  #pollCount = 0
   /** By request id, oldest first. */
   readonly #receipts = new Map<number, Uint8Array>()
 
@@ -89,13 +90,13 @@ export class ClientConnection {
   #forward(frame: RequestFrame, manager: Manager | undefined): void {
     const { id } = frame
     this.#receipts.delete(id)
+    const request = new FrameRequest(this.#parts, frame, (response, reply) => this.#respond(response, reply))
     if (this.#parts.stopping()) this.#socket.send({ kind: 'use-http', id, isInDoubt: false })
-    else if (this.#open.size >= REQUESTS_MAX) this.#socket.send(failureFrame(frame, tooManyRequests()))
+    else if (!request.waits && this.#open.size - this.#pollCount >= REQUESTS_MAX)
+      this.#socket.send(failureFrame(frame, tooManyRequests()))
     else {
-      const request = new FrameRequest(this.#parts, frame, (response, reply) =>
-        this.#respond(response, reply),
-      )
       this.#open.set(id, request)
+      if (request.waits) this.#pollCount++
       request.open({ authorization: this.#authorization, manager, socket: this.#transport })
       if (managersOf(frame) === 'write') request.start()
       // Do not fetch messages for a client that has disconnected: it may already have retried on another connection.
@@ -108,7 +109,7 @@ export class ClientConnection {
   }
 
   #respond(response: ServerFrame, reply: Reply | undefined): void {
-    this.#open.delete(response.id)
+    this.#remove(response.id)
     if (reply?.receipt === undefined || reply.receipt.length === 0) {
       this.#socket.send(response)
       return
@@ -127,8 +128,13 @@ export class ClientConnection {
   /** Cancels a request. If its response has crossed the cancellation, the client ignores it, so it is requeued. */
   #cancel(id: number): void {
     this.#open.get(id)?.cancel()
-    this.#open.delete(id)
+    this.#remove(id)
     this.#requeue(id)
+  }
+
+  #remove(id: number): void {
+    if (this.#open.get(id)?.waits === true) this.#pollCount--
+    this.#open.delete(id)
   }
 
   #requeue(id: number): void {

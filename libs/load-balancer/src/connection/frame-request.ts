@@ -49,7 +49,8 @@ export class FrameRequest {
   readonly #rule: RouteRule
   readonly #respond: Respond
   readonly #startedMs: number
-  readonly #waits: boolean
+  /** True for a long poll. */
+  readonly waits: boolean
   #forwarded: ForwardedRequest | undefined
   #step: TracedStep | undefined
   #countedBytes = 0
@@ -60,7 +61,7 @@ export class FrameRequest {
     this.#rule = RULES[frame.path]
     this.#respond = respond
     this.#startedMs = parts.clock.monotonic()
-    this.#waits = this.#rule.waits && frame.body.includes('wait_ms')
+    this.waits = this.#rule.waits && frame.body.includes('wait_ms')
   }
 
   /**
@@ -90,7 +91,7 @@ export class FrameRequest {
         rule,
         group: managers[rule.managers],
         first: manager,
-        waits: this.#waits,
+        waits: this.waits,
         startedMs: this.#startedMs,
       }
       this.#forwarded = forwarder.open(route, this.#upstream(authorization), (reply, error) =>
@@ -153,7 +154,7 @@ export class FrameRequest {
 
   get #counts(): RequestCounts['waiting'] {
     const { requests } = this.#parts
-    return this.#waits ? requests.waiting : requests.of(this.#rule.method, this.#rule.path)
+    return this.waits ? requests.waiting : requests.of(this.#rule.method, this.#rule.path)
   }
 
   /** @param status the status of the response, or `undefined` if there is none */

@@ -68,10 +68,6 @@ export class ForwardedRequest implements AttemptListener, Waiting {
     return this.#options.deadlineMs
   }
 
-  get isCommonPath(): boolean {
-    return this.#options.isCommonPath
-  }
-
   get isInDoubt(): boolean {
     return this.#everSent
   }

@@ -35,6 +35,8 @@ export interface ForwarderLimits {
   readonly waitTimeoutMs: number
   /** In flight. Further requests are rejected with OVERLOADED. The common path counts only its own requests. */
   readonly requestsMax: number
+  /** Long polls for messages, which do not count against `requestsMax`. */
+  readonly pollsMax: number
   /** Responses are buffered, so that a partial response is never forwarded. */
   readonly responseBytesMax: number
 }
@@ -181,11 +183,13 @@ export class Forwarder {
     request: UpstreamRequest,
     done: RequestDone,
   ): ForwardedRequest {
-    const { requestsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
+    const { requestsMax, pollsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
     // A request may have been queued since before the stop.
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
-    if ((rule.isCommonPath ? this.#open.commonCount : this.#open.count) >= requestsMax) {
-      const message = `${requestsMax} requests are already in flight at this load balancer; retry later`
+    const kind = rule.isCommonPath ? (waits ? 'polling' : 'common') : 'other'
+    const max = kind === 'polling' ? pollsMax : requestsMax
+    if (this.#open.countAgainst(kind) >= max) {
+      const message = `${max} ${kind === 'polling' ? 'long polls' : 'requests'} are already in flight at this load balancer; retry later`
       throw new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
     }
     const timeoutMs = waits ? waitTimeoutMs : requestTimeoutMs
@@ -206,7 +210,7 @@ export class Forwarder {
       },
       done,
     )
-    this.#open.add(forwarded, startedMs)
+    this.#open.add(forwarded, kind, startedMs)
     return forwarded
   }
 

@@ -1,6 +1,9 @@
 import { type Clock, sharedInterval, systemClock, TurnoverList } from '@sluice/foundation'
 import type { ForwardedRequest } from './forwarded-request.js'
 
+/** Long polls for messages have their own limit, so that they cannot block the publishes and acks that would end them. */
+export type RequestKind = 'common' | 'polling' | 'other'
+
 /** The most by which a timeout fires late. */
 const sweepIntervalMs = 50
 const HORIZON_MS = 500
@@ -8,8 +11,11 @@ const HORIZON_MS = 500
 /** Checks the deadlines of all requests in flight every `HORIZON_MS`, and sets a timer for the earliest one in between. */
 export class OpenRequests {
   readonly #clock: Clock
-  readonly #common = new TurnoverList<ForwardedRequest>()
-  readonly #waitable = new TurnoverList<ForwardedRequest>()
+  readonly #lists = {
+    common: new TurnoverList<ForwardedRequest>(),
+    polling: new TurnoverList<ForwardedRequest>(),
+    other: new TurnoverList<ForwardedRequest>(),
+  }
   #timer: NodeJS.Timeout | undefined
   #sweepAtMs = Infinity
   #stopSweeps: (() => void) | undefined
@@ -19,16 +25,19 @@ export class OpenRequests {
   }
 
   get count(): number {
-    return this.#common.size + this.#waitable.size
+    const { common, polling, other } = this.#lists
+    return common.size + polling.size + other.size
   }
 
-  get commonCount(): number {
-    return this.#common.size
+  /** Returns the number of requests that count against the limit of a further one of this kind. */
+  countAgainst(kind: RequestKind): number {
+    const { size } = this.#lists[kind]
+    return kind === 'other' ? size + this.#lists.common.size : size
   }
 
   /** @param now the monotonic time */
-  add(request: ForwardedRequest, now: number): void {
-    request.release = (request.isCommonPath ? this.#common : this.#waitable).add(request)
+  add(request: ForwardedRequest, kind: RequestKind, now: number): void {
+    request.release = this.#lists[kind].add(request)
     this.#stopSweeps ??= sharedInterval(HORIZON_MS, () => this.#sweep())
     this.#sweepBy(request.deadlineMs, now)
   }
@@ -47,7 +56,8 @@ export class OpenRequests {
   }
 
   #all(): readonly ForwardedRequest[] {
-    return [...this.#common, ...this.#waitable]
+    const { common, polling, other } = this.#lists
+    return [...common, ...polling, ...other]
   }
 
   #sweepBy(deadlineMs: number, now: number): void {

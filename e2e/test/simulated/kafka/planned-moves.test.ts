@@ -101,6 +101,20 @@ test.each<[string, ProducerConfig]>([
   }),
 )
 
+test('a transaction that is still adding partitions when a broker stops loses nothing', () =>
+  assertLossless('phased', { transactionalId: 'moved', metadataMaxAge: 1000 }, async (progress) => {
+    // Each part of a `send()` asks a random broker for the coordinator, so one part can add its partitions after another's batch.
+    const { network, current } = currentWorld()
+    const heal = network.impair(current.name, cluster.simulated.brokers[2]!.name, { delayMs: 100 })
+    for (let step = 0; step < 8; step++) {
+      await delay(step * 4 * LATENCY_MS)
+      await restart(2, progress)
+      await setMaintenance(2, false, 'phased')
+      await progress()
+    }
+    heal()
+  }))
+
 test('brokers that stop without maintenance lose and repeat nothing', () =>
   assertLossless('stopped', { idempotent: true }, async (progress) => {
     for (const id of [1, 2, 3, 4]) {

@@ -34,6 +34,8 @@ export class KafkaClient {
   plainCount = 0
   /** True once two such requests have been in flight together. */
   hasOverlappingCalls = false
+  /** True while a request cannot start before the earlier ones have their responses. */
+  hasQueuedRequest = false
   /** Set by a stopping broker, whose next response must make the client refresh its metadata. */
   needsRedirect = false
   /** Set by a stopping broker that may be unable to respond to further requests. */

@@ -211,8 +211,9 @@ export class KafkaConnection implements MemoryHolder, Sender {
       this.#next = { frame, header: this.#sasl.expectsBareFrame ? undefined : readRequestHeader(frame) }
     }
     const { frame, header } = this.#next
-    if (this.#exchanges.length > 0 && (header === undefined || !this.#parts.router.isPipelined(header)))
-      return false
+    this.client.hasQueuedRequest =
+      this.#exchanges.length > 0 && (header === undefined || !this.#parts.router.isPipelined(header))
+    if (this.client.hasQueuedRequest) return false
     if (this.#isLoggingIn && !this.#parts.logins.admitRequest(this)) return false
     this.#next = undefined
     const exchange: Exchange = { requestBytes: PREFIX_BYTES + frame.length, response: undefined }

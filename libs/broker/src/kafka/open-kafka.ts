@@ -47,8 +47,8 @@ export function openKafka(needs: Needs): Kafka {
     logger,
   }
   const control = new AccessControl({ settings: config.keys, metadata: source, clock, logger })
-  const groups = openGroups(parts)
   const forwarding = openForwarding(parts)
+  const groups = openGroups(parts, forwarding.holds)
   const handlers = [
     produceHandler(parts, forwarding),
     fetchHandler(parts, (tenant) => server.unsentBytesFor(tenant)),

@@ -82,7 +82,10 @@ class Producing {
       results = results.map(() => NOT_LEADER)
     }
     const { holds } = this.#forwarding
-    if (mayForward && !holds.isEmpty) await holds.awaitRelease(clientId)
+    if (mayForward && !holds.isEmpty) {
+      const isTransactional = typeof request.transactionalId === 'string'
+      await holds.awaitRelease(clientId, isTransactional ? () => client.hasQueuedRequest : undefined)
+    }
     let place = 0
     return {
       responses: request.topicData.map(({ name, partitionData }) => ({

@@ -14,11 +14,16 @@ interface Hold {
 export const HOLD_MS_MAX = 2000
 /** Even the longest client ids then fit into one RPC. */
 const CLIENT_IDS_LENGTH_MAX = 1024 * 1024
+const POLL_MS = 5
 const CALL_TIME = { timeoutMs: 500 }
 
 /**
  * Delays produce responses while another broker closes its connections. A producer that awaits a send to several brokers
  * then cannot begin the next one, so the closing connection has no request in flight.
+ *
+ * A transaction's send also needs responses to other requests before its last batches. If a delayed response blocked
+ * those, the producer would seem idle in the middle of the send. That response is therefore released, and the response
+ * to EndTxn is delayed instead.
  */
 export class ResponseHolds {
   readonly #parts: Parts
@@ -59,12 +64,15 @@ export class ResponseHolds {
     return this.#holds.size === 0
   }
 
-  async awaitRelease(clientId: string): Promise<void> {
-    for (const [brokerId, { clientIds, endsAt, released }] of this.#holds) {
-      const leftMs = endsAt - this.#parts.clock.monotonic()
-      if (leftMs <= 0) this.#release(brokerId)
-      else if (clientIds.has(clientId)) await endedWithin([released.promise], leftMs)
-    }
+  /** @param isBlocking ends the wait once it returns true */
+  async awaitRelease(clientId: string, isBlocking?: () => boolean): Promise<void> {
+    for (const [brokerId, hold] of this.#holds)
+      while (this.#holds.get(brokerId) === hold) {
+        const leftMs = hold.endsAt - this.#parts.clock.monotonic()
+        if (leftMs <= 0) this.#release(brokerId)
+        else if (!hold.clientIds.has(clientId) || isBlocking?.() === true) break
+        else await endedWithin([hold.released.promise], isBlocking ? Math.min(leftMs, POLL_MS) : leftMs)
+      }
   }
 
   #release(brokerId: number): void {

@@ -6,6 +6,7 @@ import type { KafkaParts } from '../kafka-parts.js'
 import { OperatorCalls } from '../transactions/operator-calls.js'
 import { OverdueTransactions } from '../transactions/overdue-transactions.js'
 import { Participants } from '../transactions/participants.js'
+import type { ResponseHolds } from '../forwarding/response-holds.js'
 import { producerRequestHandlers } from '../transactions/producer-requests.js'
 import { transactionAdminHandlers } from '../transactions/transaction-admin.js'
 import { TransactionReports } from '../transactions/transaction-reports.js'
@@ -24,7 +25,10 @@ import { RemovalAudit } from './removal-audit.js'
 import { SluiceGroups } from './sluice-groups.js'
 import { StandaloneClients } from './standalone-clients.js'
 
-export function openGroups(kafka: KafkaParts): {
+export function openGroups(
+  kafka: KafkaParts,
+  holds: ResponseHolds,
+): {
   readonly handlers: readonly Handler[]
   readonly reports: GroupReports
   readonly calls: CoordinatorCalls
@@ -80,7 +84,7 @@ export function openGroups(kafka: KafkaParts): {
       ...offsetChangeHandlers(parts),
       offsetFetch(parts),
       ...groupAdminHandlers(parts),
-      ...producerRequestHandlers(parts),
+      ...producerRequestHandlers(parts, holds),
       ...transactionAdminHandlers(parts),
     ],
     reports: new GroupReports(parts),

@@ -15,6 +15,7 @@ import type { GroupParts } from '../groups/group-parts.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { mapInSteps } from '../in-steps.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
+import type { ResponseHolds } from '../forwarding/response-holds.js'
 import { forwardAdd, hasCoordinatorMoved } from './forwarded-adds.js'
 import { newProducerId } from './producer-id.js'
 import { checkTransactScope, TransactionAccess } from './transaction-access.js'
@@ -37,13 +38,17 @@ const LOGGED: readonly ErrorCode[] = [
   ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 ]
 
-export function producerRequestHandlers(parts: GroupParts): readonly Handler[] {
+export function producerRequestHandlers(parts: GroupParts, holds: ResponseHolds): readonly Handler[] {
   const requests = new ProducerRequests(parts)
   return [
     handle(INIT_PRODUCER_ID, (request, context) => requests.init(request, context)),
     handle(ADD_PARTITIONS_TO_TXN, (request, context) => requests.addPartitions(request, context)),
     handle(ADD_OFFSETS_TO_TXN, (request, context) => requests.addOffsets(request, context)),
-    handle(END_TXN, (request, context) => requests.end(request, context)),
+    handle(END_TXN, async (request, context) => {
+      const response = await requests.end(request, context)
+      if (context.client.forwardedId !== undefined) await holds.awaitRelease(context.clientId)
+      return response
+    }),
   ]
 }
 

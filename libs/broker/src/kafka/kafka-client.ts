@@ -24,7 +24,7 @@ export class KafkaClient {
   library: ProducerLibrary | undefined
   /** True once the client has produced with acks=0. */
   skipsAcks = false
-  /** True once the client has asked for a transaction's coordinator. */
+  /** True once the client has asked for a transaction's coordinator, or has produced in a transaction. */
   isTransactional = false
   /** The client id of the latest request that could be forwarded. */
   forwardedId: string | undefined

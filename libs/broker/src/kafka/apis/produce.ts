@@ -61,6 +61,7 @@ class Producing {
     const { client, clientId } = context
     client.library ??= libraryOf(firstBatchOf(request), context.version, clientId)
     if (request.acks === 0) client.skipsAcks = true
+    if (typeof request.transactionalId === 'string') client.isTransactional = true
     const routing = client.routingOf(request.acks)
     const mayForward = routing !== 'local'
     if (mayForward) client.forwardedId = clientId
@@ -82,10 +83,8 @@ class Producing {
       results = results.map(() => NOT_LEADER)
     }
     const { holds } = this.#forwarding
-    if (mayForward && !holds.isEmpty) {
-      const isTransactional = typeof request.transactionalId === 'string'
-      await holds.awaitRelease(clientId, isTransactional ? () => client.hasQueuedRequest : undefined)
-    }
+    if (mayForward && !holds.isEmpty)
+      await holds.awaitRelease(clientId, client.isTransactional ? () => client.hasQueuedRequest : undefined)
     let place = 0
     return {
       responses: request.topicData.map(({ name, partitionData }) => ({

@@ -97,6 +97,8 @@ function mayDisconnect(
   if (!client.mayNotResend && (idleSince === undefined || now - idleSince < QUIET_MS)) return false
   if (isRedirected(client)) return true
   if (idleSince === undefined) return now - heldAt >= BUSY_MS_MAX
+  // A transaction's send is also silent while it adds its partitions elsewhere, so it gets time to reach a held response.
+  if (client.isTransactional) return now - heldAt >= NEXT_REQUEST_MS
   return (
     (startedAt >= heldAt && now - idleSince >= QUIET_MS) ||
     heldAt - idleSince >= NEXT_REQUEST_MS ||

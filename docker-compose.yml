@@ -65,6 +65,7 @@ x-cluster: &cluster
   SLUICE_TLS_KEY_FILE: ${SLUICE_TLS_KEY_FILE:-}
   SLUICE_TLS_CA_FILE: ${SLUICE_TLS_CA_FILE:-}
   SLUICE_TLS_OPTIONAL: ${SLUICE_TLS_OPTIONAL:-}
+  SLUICE_TLS_REPLACES_SECRET: ${SLUICE_TLS_REPLACES_SECRET:-}
   SLUICE_TLS_EXPIRY_WARNING_MS: ${SLUICE_TLS_EXPIRY_WARNING_MS:-}
   # The internal ports of brokers and managers are reachable only from this file's containers. The load balancer overrides this
   # setting below, and it does not apply to the Kafka listeners.

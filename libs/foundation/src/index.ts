@@ -34,6 +34,7 @@ export { checkPrivateKey, parseCertificates } from './pem.js'
 export { completeYarnFileHandles } from './plug-and-play.js'
 export { onAbort } from './on-abort.js'
 export { processLocal } from './process-local.js'
+export { LIMIT_REPORTED_MS, noteLimitReached, type ProcessLimit, reachedLimits } from './reached-limits.js'
 export { phaseOf } from './phase.js'
 export { median, quantile } from './quantile.js'
 export {

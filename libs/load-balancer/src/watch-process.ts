@@ -13,7 +13,7 @@ interface Needs {
   readonly logger: Logger
 }
 
-/** Reloads the certificate for managers, and reports expiring certificates and stalls to the read managers. */
+/** Reloads the certificate for managers, and reports expiring certificates, stalls and reached limits to the read managers. */
 export function watchProcess({ config, readManagers, metrics, clock, closers, logger }: Needs): void {
   const { tls } = config.credentials
   const all = [config.certificates, tls]

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import { BrokerError, type Component } from '@sluice/domain'
-import { Admission, type AdmissionLimits, type DropReason, Task } from '@sluice/foundation'
+import { Admission, type AdmissionLimits, type DropReason, noteLimitReached, Task } from '@sluice/foundation'
 import type { Metrics } from './metrics/metrics.js'
 
 /**
@@ -45,6 +45,12 @@ export function openAdmission(component: Component, limits: AdmissionLimits, met
     const counts = dropped.get(operation) ?? { full: 0, timeout: 0, abandoned: 0 }
     dropped.set(operation, counts)
     counts[reason]++
+    if (reason === 'full')
+      noteLimitReached({
+        name: 'queued_requests',
+        max: limits.queuedMax,
+        remedy: `Further ${operation} requests fail with OVERLOADED, because one lane may fill only half of the queue. Send fewer at once.`,
+      })
     const message = {
       full: `too many ${operation} requests are queued; retry later`,
       timeout: `the ${operation} request was not started within ${limits.waitMsMax} ms, because too many others are queued; retry later`,

@@ -1,6 +1,6 @@
 import { hostname } from 'node:os'
 import type { ProcessReport } from '@sluice/contracts'
-import { type Clock, sharedInterval } from '@sluice/foundation'
+import { type Clock, reachedLimits, sharedInterval } from '@sluice/foundation'
 import type { Certificates } from './certificates.js'
 import { repeatedStalls } from './stalls/stall-watch.js'
 
@@ -10,8 +10,8 @@ const LAPSE_MS = 5000
 const PROCESSES_MAX = 1000
 
 /**
- * The expiring certificates and stalls of this process, and of those that report to it. Load balancers report to their read
- * managers, and managers to every broker, whose statistics any read manager can ask for.
+ * The expiring certificates, stalls and reached limits of this process, and of those that report to it. Load balancers report to
+ * their read managers, and managers to every broker, whose statistics any read manager can ask for.
  */
 export class ProcessReports {
   readonly #process: string
@@ -33,8 +33,9 @@ export class ProcessReports {
     const expiring = this.#own.flatMap((one) => one.expiring(this.#clock.now()))
     const others = Array.from(this.#received.values(), ({ report }) => report)
     const stalls = repeatedStalls()
-    if (expiring.length === 0 && stalls === undefined) return others
-    return [{ process: this.#process, expiring, ...(stalls && { stalls }) }, ...others]
+    const limits = reachedLimits()
+    if (expiring.length + limits.length === 0 && stalls === undefined) return others
+    return [{ process: this.#process, expiring, ...(stalls && { stalls }), ...(limits.length > 0 && { limits }) }, ...others]
   }
 
   record(reports: readonly ProcessReport[]): void {

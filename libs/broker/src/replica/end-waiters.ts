@@ -1,5 +1,5 @@
 import { BrokerError } from '@sluice/domain'
-import { type Clock, systemClock } from '@sluice/foundation'
+import { type Clock, noteLimitReached, systemClock } from '@sluice/foundation'
 
 interface Waiter {
   readonly offset: number
@@ -41,7 +41,8 @@ export class EndWaiters {
   }
 
   wait({ offset, consumerId = 0 }: AwaitedUpdate, waitMs: number): Promise<void> {
-    if (this.#waiters.length >= WAITERS_MAX)
+    if (this.#waiters.length >= WAITERS_MAX) {
+      noteLimitReached({ name: 'long_polls_per_partition', max: WAITERS_MAX, remedy: 'Further long polls at that partition fail with OVERLOADED. Use fewer groups or streams on its topic.' })
       throw new BrokerError(
         'OVERLOADED',
         `this partition has reached its limit of ${WAITERS_MAX} waiting long polls; retry later`,
@@ -49,6 +50,7 @@ export class EndWaiters {
           component: 'broker',
         },
       )
+    }
     return new Promise((resolve, reject) => {
       const now = this.#clock.monotonic()
       this.#waiters.push({ offset, consumerId, deadline: now + waitMs, resolve, reject })

@@ -1,4 +1,5 @@
 import { BrokerError } from '@sluice/domain'
+import { noteLimitReached } from '@sluice/foundation'
 import type { CursorOperation } from '@sluice/partition'
 
 /** Per partition. A job counts once for each long poll that names it. */
@@ -30,12 +31,14 @@ export class JobWatchers {
    * @throws BrokerError OVERLOADED
    */
   watch(consumerId: number, offsets: ReadonlySet<number>, listener: Listener): () => void {
-    if (this.#count + offsets.size > WATCHED_JOBS_MAX)
+    if (this.#count + offsets.size > WATCHED_JOBS_MAX) {
+      noteLimitReached({ name: 'awaited_jobs_per_partition', max: WATCHED_JOBS_MAX, remedy: 'Further requests that wait for a job of that partition fail with OVERLOADED. Wait for fewer jobs at once, or add partitions.' })
       throw new BrokerError(
         'OVERLOADED',
         `this partition has reached its limit of ${WATCHED_JOBS_MAX} awaited jobs; retry later`,
         { component: 'broker', outcome: 'no' },
       )
+    }
     const byOffset = this.#byConsumer.get(consumerId) ?? new Map<number, Set<Listener>>()
     this.#byConsumer.set(consumerId, byOffset)
     this.#count += offsets.size

@@ -24,11 +24,21 @@ const stallReport = object({
 })
 export type StallReport = Of<typeof stallReport>
 
-/** The problems that only a process itself can see: certificates that have expired or will soon, and repeated stalls. */
+/** See `ReachedLimit` in the foundation. */
+const reachedLimit = object({
+  id: string,
+  name: string,
+  max: number,
+  remedy: string,
+  onlyDelays: optional(boolean),
+})
+
+/** The problems that only a process itself can see: expiring certificates, repeated stalls, and the limits that it has reached. */
 const processReport = object({
   process: string,
   expiring: array(certificateExpiry),
   stalls: optional(stallReport),
+  limits: optional(array(reachedLimit)),
 })
 export type ProcessReport = Of<typeof processReport>
 export const processReports = array(processReport)

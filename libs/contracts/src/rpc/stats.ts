@@ -157,7 +157,7 @@ const brokerStats = object({
   databaseRollback: optional(object({ ageMs: figure })),
   /** Equal for brokers that share a PostgreSQL server, and `null` while unknown. */
   databaseServer: optional(nullable(string)),
-  /** From this broker, and from the managers and load balancers. Despite the name, they also include stalls. */
+  /** From this broker, and from the managers and load balancers. Despite the name, they also include stalls and limits. */
   certificates: optional(processReports),
   /** How the write-ahead log was lost or rolled back. Present until the broker has recovered. */
   lostLog: optional(string),

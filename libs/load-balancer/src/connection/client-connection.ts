@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { arrivalsSeen, type ByteBudget, messageOf, noteActivity } from '@sluice/foundation'
+import { arrivalsSeen, type ByteBudget, messageOf, noteActivity, noteLimitReached } from '@sluice/foundation'
 import type { Confirmations } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import type { Manager } from '../managers/manager.js'
@@ -145,6 +145,7 @@ export class ClientConnection {
 }
 
 function tooManyRequests(): BrokerError {
+  noteLimitReached({ name: 'requests_per_connection', max: REQUESTS_MAX, remedy: 'Further requests on that connection fail with OVERLOADED. Let the client send fewer at once.' })
   const message = `${REQUESTS_MAX} requests are already in flight on this connection; retry later`
   return new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
 }

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net'
 import { authorizationOf, CONNECTION } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { systemClock } from '@sluice/foundation'
+import { noteLimitReached, systemClock } from '@sluice/foundation'
 import { responseOn } from '@sluice/service'
 import { WebSocketServer } from 'ws'
 import type { ClientAccess } from '../managers/client-access.js'
@@ -68,7 +68,8 @@ export class ClientConnections {
         `the connection requires the WebSocket subprotocol ${CONNECTION.protocol}`,
       )
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
-    if (this.#open.size >= CONNECTIONS_MAX)
+    if (this.#open.size >= CONNECTIONS_MAX) {
+      noteLimitReached({ name: 'client_connections', max: CONNECTIONS_MAX, remedy: 'Further clients use HTTP, which is slower. Share one client in each process, or add a load balancer.', onlyDelays: true })
       throw new BrokerError(
         'OVERLOADED',
         `${CONNECTIONS_MAX} clients are already connected to this load balancer; use HTTP`,
@@ -76,6 +77,7 @@ export class ClientConnections {
           component: 'load-balancer',
         },
       )
+    }
     response.detachSocket(socket)
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       const connection = new ClientConnection(this.#parts, { webSocket, socket, authorization })

@@ -3,7 +3,7 @@ import { BrokerError } from '@sluice/domain'
 import type { Reply } from '../managers/response.js'
 import { HttpAttempt, type AttemptListener, type Attempt } from '../managers/attempt.js'
 import type { ManagerGroup } from '../managers/manager-group.js'
-import type { HttpRequest, Manager, UpstreamRequest, Waiting } from '../managers/manager.js'
+import type { HttpRequest, Manager, RequestKind, UpstreamRequest, Waiting } from '../managers/manager.js'
 import { RelayedAttempt } from './relayed-attempt.js'
 import { ATTEMPTS_PER_REQUEST } from './attempt-numbers.js'
 import type { Undelivered } from './undelivered.js'
@@ -15,7 +15,7 @@ export interface ForwardedRequestOptions {
   /** The manager to try first. Default: the next one in round-robin order. */
   readonly first: Manager | undefined
   readonly request: UpstreamRequest
-  readonly isCommonPath: boolean
+  readonly kind: RequestKind
   /** True if a retry is safe: managers deduplicate the request by its ID, or the request changes nothing. */
   readonly retriable: boolean
   /**
@@ -198,7 +198,7 @@ export class ForwardedRequest implements AttemptListener, Waiting {
       String(attempt),
       ...(this.#everSent && !given.includes(ManagerHeader.RETRY) ? [ManagerHeader.RETRY, '1'] : []),
     ]
-    manager.dispatch(request, headers, sent, this.#options)
+    manager.dispatch(request, headers, sent, this.#options.kind)
     return sent
   }
 

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { type AttemptClock, CONNECTION } from '@sluice/contracts'
-import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
+import { arrivalsSeen, type Clock, noteLimitReached, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
 import { cleanUpInSlices, type Confirmations, type RequestCounts, type Tracing } from '@sluice/service'
 import { type Reply, withChallenges } from '../managers/response.js'
@@ -13,6 +13,7 @@ import { respondWithFailure, type Exchange, hasLeft } from './exchange.js'
 import type { ManagerGroup } from '../managers/manager-group.js'
 import type { Manager, UpstreamRequest } from '../managers/manager.js'
 import { OpenRequests } from './open-requests.js'
+import { limitsByKind } from './request-limits.js'
 import type { RouteRule } from './routes.js'
 import { AttemptNumbers } from './attempt-numbers.js'
 import type { Undelivered } from './undelivered.js'
@@ -33,7 +34,7 @@ export interface ForwarderLimits {
   readonly requestTimeoutMs: number
   /** The timeout of a long poll. */
   readonly waitTimeoutMs: number
-  /** In flight. Further requests are rejected with OVERLOADED. The common path counts only its own requests. */
+  /** In flight. Further requests are rejected with OVERLOADED. The common path counts only its own requests, and so do long polls for jobs. */
   readonly requestsMax: number
   /** Long polls for messages, which do not count against `requestsMax`. */
   readonly pollsMax: number
@@ -44,6 +45,7 @@ export interface ForwarderLimits {
 export class Forwarder {
   readonly #starts = new TurnBudget(HTTP_STARTS_PER_TURN)
   readonly #limits: ForwarderLimits
+  readonly #limitsByKind: ReturnType<typeof limitsByKind>
   readonly #clock: Clock
   readonly #open: OpenRequests
   readonly #attemptNumbers: AttemptNumbers
@@ -81,6 +83,7 @@ export class Forwarder {
     },
   ) {
     this.#limits = limits
+    this.#limitsByKind = limitsByKind(limits)
     this.#undelivered = undelivered
     this.#confirmations = confirmations
     this.#deliveries = new DeliveryWatch(undelivered, clock)
@@ -183,13 +186,14 @@ export class Forwarder {
     request: UpstreamRequest,
     done: RequestDone,
   ): ForwardedRequest {
-    const { requestsMax, pollsMax, waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
+    const { waitTimeoutMs, requestTimeoutMs, responseBytesMax } = this.#limits
     // A request may have been queued since before the stop.
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
-    const kind = rule.isCommonPath ? (waits ? 'polling' : 'common') : 'other'
-    const max = kind === 'polling' ? pollsMax : requestsMax
-    if (this.#open.countAgainst(kind) >= max) {
-      const message = `${max} ${kind === 'polling' ? 'long polls' : 'requests'} are already in flight at this load balancer; retry later`
+    const kind = waits ? (rule.isCommonPath ? 'polling' : 'watching') : rule.kind
+    if (this.#open.countAgainst(kind) >= this.#limitsByKind[kind].max) {
+      const { noun, ...limit } = this.#limitsByKind[kind]
+      noteLimitReached(limit)
+      const message = `${limit.max} ${noun} are already in flight at this load balancer; retry later`
       throw new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
     }
     const timeoutMs = waits ? waitTimeoutMs : requestTimeoutMs
@@ -198,7 +202,7 @@ export class Forwarder {
         group,
         first,
         request,
-        isCommonPath: rule.isCommonPath,
+        kind,
         retriable: rule.failsOver,
         warnsOfUnknownOutcome: rule.warnsOfUnknownOutcome,
         deadlineMs: startedMs + timeoutMs,
@@ -253,6 +257,13 @@ const NO_RECEIPT = new Uint8Array(0)
 const JOINED_BYTES_MAX = 2048
 const HTTP_STARTS_PER_TURN = 64
 
-export function asksToWait({ waits }: RouteRule, { request, body }: Exchange): boolean {
-  return waits && (request.url?.includes('wait_ms') === true || body?.includes('wait_ms') === true)
+const NO_WAIT = /wait_ms"?\s*[:=]\s*0(?![\d.])/
+
+export function asksToWait({ waits, isCommonPath }: RouteRule, { request, body }: Exchange): boolean {
+  if (!waits) return false
+  const { url = '' } = request
+  const at = body?.indexOf('wait_ms') ?? -1
+  if (at === -1 && !url.includes('wait_ms')) return false
+  // A plain lookup of a job must not wait for a connection behind the long polls.
+  return isCommonPath || !NO_WAIT.test(at === -1 ? url : body!.toString('latin1', at, at + 32))
 }

@@ -1,8 +1,6 @@
 import { type Clock, sharedInterval, systemClock, TurnoverList } from '@sluice/foundation'
+import type { RequestKind } from '../managers/manager.js'
 import type { ForwardedRequest } from './forwarded-request.js'
-
-/** Long polls for messages have their own limit, so that they cannot block the publishes and acks that would end them. */
-export type RequestKind = 'common' | 'polling' | 'other'
 
 /** The most by which a timeout fires late. */
 const sweepIntervalMs = 50
@@ -14,6 +12,8 @@ export class OpenRequests {
   readonly #lists = {
     common: new TurnoverList<ForwardedRequest>(),
     polling: new TurnoverList<ForwardedRequest>(),
+    watching: new TurnoverList<ForwardedRequest>(),
+    verdict: new TurnoverList<ForwardedRequest>(),
     other: new TurnoverList<ForwardedRequest>(),
   }
   #timer: NodeJS.Timeout | undefined
@@ -25,8 +25,7 @@ export class OpenRequests {
   }
 
   get count(): number {
-    const { common, polling, other } = this.#lists
-    return common.size + polling.size + other.size
+    return Object.values(this.#lists).reduce((sum, { size }) => sum + size, 0)
   }
 
   /** Returns the number of requests that count against the limit of a further one of this kind. */
@@ -56,8 +55,8 @@ export class OpenRequests {
   }
 
   #all(): readonly ForwardedRequest[] {
-    const { common, polling, other } = this.#lists
-    return [...common, ...polling, ...other]
+    const { common, polling, watching, verdict, other } = this.#lists
+    return [...common, ...polling, ...watching, ...verdict, ...other]
   }
 
   #sweepBy(deadlineMs: number, now: number): void {

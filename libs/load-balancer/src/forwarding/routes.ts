@@ -1,4 +1,5 @@
 import { type HttpMethod, OPERATIONS, RETRY_RULES, type RetryRule } from '@sluice/contracts'
+import type { RequestKind } from '../managers/manager.js'
 
 export interface RouteRule extends Omit<RetryRule, 'description'> {
   readonly name: string
@@ -13,6 +14,8 @@ export interface RouteRule extends Omit<RetryRule, 'description'> {
   readonly isStream: boolean
   /** False if requests pass admission. */
   readonly isCommonPath: boolean
+  /** The kind of a request that is not a long poll. */
+  readonly kind: RequestKind
   /** True if a request can long-poll for messages (`wait_ms`), so that a slow response is not a failure. */
   readonly waits: boolean
   /** The manager needs the client's address. */
@@ -31,6 +34,7 @@ function ruleOf(operation: (typeof OPERATIONS)[number]): RouteRule {
     relayed: transport === 'relay',
     isStream: transport === 'stream',
     isCommonPath: isCommonPath === true,
+    kind: isCommonPath === true ? 'common' : id === 'getOverview' ? 'verdict' : 'other',
     waits: isLongPoll === true,
     isRegistration: retry === 'registration',
   }

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { finished, pipeline } from 'node:stream/promises'
 import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
+import { noteLimitReached } from '@sluice/foundation'
 import { askToReconnect, stopsEventSource } from './event-source.js'
 import { passedOnHeaders } from '../managers/response.js'
 import { respondWithFailure, type Exchange } from './exchange.js'
@@ -62,7 +63,8 @@ export class StreamForwarder {
    * @returns a signal that is aborted when the load balancer shuts down or the client disconnects
    */
   #begin(client: ServerResponse | Socket): AbortSignal {
-    if (this.#open.size >= STREAMS_MAX)
+    if (this.#open.size >= STREAMS_MAX) {
+      noteLimitReached({ name: 'open_streams', max: STREAMS_MAX, remedy: 'Further streams fail with OVERLOADED. Add a load balancer.' })
       throw new BrokerError(
         'OVERLOADED',
         `${STREAMS_MAX} streams are already open at this load balancer; retry later`,
@@ -70,6 +72,7 @@ export class StreamForwarder {
           component: 'load-balancer',
         },
       )
+    }
     const ending = new AbortController()
     this.#open.add(ending)
     client.once('close', () => {

@@ -1,15 +1,6 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import {
-  arrivalsSeen,
-  delay,
-  endedWithin,
-  messageOf,
-  sharedInterval,
-  systemClock,
-  systemRandom,
-  TurnoverList,
-} from '@sluice/foundation'
+import { arrivalsSeen, delay, endedWithin, messageOf, noteLimitReached, sharedInterval, systemClock, systemRandom, TurnoverList } from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { managerPass, OPENNESS, type Openness } from '@sluice/service'
@@ -19,6 +10,12 @@ import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
 import type { UpstreamFailure } from './upstream-failure.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
+
+/**
+ * Each kind has its own limit and its own HTTP connections. Long polls for messages (`polling`) and for jobs (`watching`)
+ * therefore cannot block the requests that would end their wait, and the health verdict is readable at every other limit.
+ */
+export type RequestKind = 'common' | 'polling' | 'watching' | 'verdict' | 'other'
 
 /** A request to forward to a manager, in at least one of two forms. */
 export interface UpstreamRequest {
@@ -47,7 +44,7 @@ export interface RelayableRequest {
 }
 
 export interface ManagerLimits {
-  /** Per manager, for the common path and again for all other requests. Further requests wait for a free connection until they time out. */
+  /** Per manager and `RequestKind`. Further requests wait for a free connection until they time out. */
   readonly connectionsMax: number
   readonly connectTimeoutMs: number
   readonly healthIntervalMs: number
@@ -104,9 +101,7 @@ export class Manager {
   readonly #tls: ClusterTls
   /** The header that proves the cluster secret, for every HTTP request. */
   readonly #pass: Readonly<Record<string, string>>
-  readonly #commonPool: Pool
-  /** Separate, so that an ack never waits for a connection behind lists or long polls for jobs. */
-  readonly #waitablePool: Pool
+  readonly #pools: Readonly<Record<RequestKind, Pool>>
   /** For the load balancer's own requests, such as health checks. */
   readonly #ownRequests: Pool
   /** Each stream occupies a connection until it ends. */
@@ -172,8 +167,8 @@ export class Manager {
       headersTimeout: 0,
       bodyTimeout: 0,
     }
-    this.#commonPool = new Pool(this.#origin, forwarding)
-    this.#waitablePool = new Pool(this.#origin, forwarding)
+    const pool = (): Pool => new Pool(this.#origin, forwarding)
+    this.#pools = { common: pool(), polling: pool(), watching: pool(), verdict: pool(), other: pool() }
     this.#streams = new Pool(this.#origin, {
       connectTimeout: limits.connectTimeoutMs,
       ...secure,
@@ -245,10 +240,17 @@ export class Manager {
     { method, path, body }: HttpRequest,
     headers: string[],
     attempt: HttpAttempt,
-    { isCommonPath }: { readonly isCommonPath: boolean },
+    kind: RequestKind,
   ): void {
-    const pool = isCommonPath ? this.#commonPool : this.#waitablePool
-    pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
+    const pool = this.#pools[kind]
+    const hasRoom = pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
+    if (hasRoom || pool.stats.size <= this.#limits.connectionsMax) return
+    noteLimitReached({
+      name: 'manager_connections',
+      max: this.#limits.connectionsMax,
+      remedy: 'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
+      onlyDelays: true,
+    })
   }
 
   /** Returns `undefined` if the link is not connected. */
@@ -351,8 +353,7 @@ export class Manager {
       this.#bulk.close(),
       this.#single.close(),
       this.#ownRequests.destroy(),
-      this.#commonPool.destroy(),
-      this.#waitablePool.destroy(),
+      ...Object.values(this.#pools).map((pool) => pool.destroy()),
       this.#streams.destroy(),
     ])
   }

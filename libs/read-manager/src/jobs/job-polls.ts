@@ -1,7 +1,7 @@
 import type { PartitionClient } from '@sluice/broker-client'
 import type { JobReport, JobStatusRequest } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
-import { Batcher } from '@sluice/foundation'
+import { Batcher, noteLimitReached } from '@sluice/foundation'
 
 export interface PolledJob {
   readonly raftGroupId: GroupId
@@ -120,11 +120,13 @@ export class JobPolls {
   }
 
   async #call(raftGroupId: GroupId, request: JobStatusRequest): Promise<ReadonlyMap<number, JobReport>> {
-    if (this.#callCount >= CALLS_MAX)
+    if (this.#callCount >= CALLS_MAX) {
+      noteLimitReached({ name: 'job_lookups', max: CALLS_MAX, remedy: 'Further requests for the status of jobs fail with OVERLOADED. Watch many jobs in one request, or add a read manager.' })
       throw new BrokerError(
         'OVERLOADED',
         `${CALLS_MAX} job lookups are already in flight at this read manager; retry later`,
       )
+    }
     this.#callCount++
     try {
       const options = { timeoutMs: this.#timeoutMs, signal: this.#closing.signal }

@@ -26,6 +26,7 @@ import {
   replicaProblems,
 } from './problems/partition-problems.js'
 import type { Problem } from './problems/problem.js'
+import { reachedLimitProblems } from './problems/reached-limit-problems.js'
 import { replacementProblem } from './problems/replacement-problems.js'
 import { differingReplicas, differingStates, laggingReplicas } from './problems/replication-problems.js'
 import { damagedStorage, evictedResults } from './problems/storage-problems.js'
@@ -192,6 +193,7 @@ export class Examiner {
       ...differingVersions(snapshot),
       ...certificateProblems(snapshot, processes),
       ...stallProblems(processes),
+      ...reachedLimitProblems(processes),
       ...held.problems(),
       ...heldDeletions(snapshot, state, timeOf),
       ...blockedShrinks(snapshot),

@@ -9,7 +9,7 @@ const SUBJECTS = {
   'Cluster and metadata': [4, 11, 16, 20, 34, 39, 51, 85, 92],
   'Processes and connections': [2, 18, 22, 27, 67, 94, 95],
   'Publishing and deduplication': [10, 12, 17, 38],
-  'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86, 90, 91, 93],
+  'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86, 90, 91, 93, 99],
   'Jobs and delayed messages': [29, 36, 52, 55, 72, 77, 82, 83, 84, 88],
   'Dead letters': [21, 24, 33, 56, 78, 80, 81, 89],
   'Outbox and inbox': [30, 68],

@@ -4,6 +4,7 @@ import { LIMITS } from '../../libs/broker/dist/limits/catalogue.js'
 import { maximumOf } from '../../libs/broker/dist/limits/limit.js'
 import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
 import { KAFKA_BUDGETS } from './limits/kafka-budgets.js'
+import { PROCESS_LIMITS } from './limits/process-limits.js'
 import { QUEUED_REQUESTS } from './limits/queued-requests.js'
 
 const DEFAULTS = {
@@ -47,7 +48,13 @@ export default async function generate() {
     ].join('\n'),
   )
   return {
-    'docs/reference/limits.md': [INTRODUCTION, ...sections, QUEUED_REQUESTS, ...KAFKA_BUDGETS].join('\n\n'),
+    'docs/reference/limits.md': [
+      INTRODUCTION,
+      ...sections,
+      PROCESS_LIMITS,
+      QUEUED_REQUESTS,
+      ...KAFKA_BUDGETS,
+    ].join('\n\n'),
   }
 }
 

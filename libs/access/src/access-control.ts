@@ -20,6 +20,13 @@ export interface AccessControlParts {
 }
 
 const KNOWN_MAX = 10_000
+/** These requests may overdraw a rate limit, so that the long polls of a key's idle workers cannot crowd them out. */
+const SETTLING: ReadonlySet<string | undefined> = new Set([
+  '/consumer/ack',
+  '/consumer/nack',
+  '/consumer/release',
+  '/consumer/extend',
+])
 
 /**
  * Authenticates and authorises requests. Access control is on if this process has an admin key or accepts tokens, or if
@@ -81,8 +88,8 @@ export class AccessControl {
   }
 
   /** Applies the key's rate limit. Call it once per request. Returns `undefined` if the key has no limit. */
-  admit({ key }: Caller): Admission | undefined {
-    return key?.limit === undefined ? undefined : this.limits.admit(key, key.limit)
+  admit({ key }: Caller, path?: string): Admission | undefined {
+    return key?.limit === undefined ? undefined : this.limits.admit(key, key.limit, SETTLING.has(path))
   }
 
   /**

@@ -57,7 +57,8 @@ export function guardHttp(app: FastifyInstance, access: AccessControl): void {
     const caller = await access.identify(authorizationOf(request.headers))
     if (caller === undefined) return
     callers.set(request.raw, caller)
-    const admission = UNCOUNTED.has(request.routeOptions.url) ? undefined : access.admit(caller)
+    const { url } = request.routeOptions
+    const admission = UNCOUNTED.has(url) ? undefined : access.admit(caller, url)
     const headers = admission?.headers ?? []
     for (let i = 0; i < headers.length; i += 2) void reply.header(headers[i]!, headers[i + 1]!)
     if (admission?.rejection !== undefined) throw admission.rejection
@@ -93,7 +94,7 @@ export function admitRelayedRequest(
   const needs = needsAt(relayedMethodOf(request), request.path)
   const admit = (caller: Caller | undefined): Authorize => {
     if (caller === undefined) return allowAll
-    const admission = access.admit(caller)
+    const admission = access.admit(caller, request.path)
     if (admission !== undefined) responseHeaders.push(...admission.headers)
     if (admission?.rejection !== undefined) throw admission.rejection
     return (input) => {

@@ -72,13 +72,15 @@ export class RequestLimits {
     bucket.share = share
   }
 
-  admit({ id }: AccessKey, limit: RequestLimit): Admission {
+  /** @param mayBorrow lets the request overdraw the bucket by up to one burst, which later requests wait for */
+  admit({ id }: AccessKey, limit: RequestLimit, mayBorrow = false): Admission {
     const bucket = this.#bucketOf(id, limit)
     this.#refill(bucket)
     bucket.usedAtMs = this.#clock.monotonic()
     bucket.demand += 1
-    const isAllowed = bucket.requests.take(1)
-    const available = Math.floor(bucket.requests.tokens)
+    const isAllowed = bucket.requests.tokens >= (mayBorrow ? 1 - limit.burst : 1)
+    if (isAllowed) bucket.requests.add(-1)
+    const available = Math.max(Math.floor(bucket.requests.tokens), 0)
     // A small share grows with the next report, so it would overstate the wait.
     const perSecond = limit.perSecond * Math.max(bucket.share ?? 0, 1 / this.#managerCount)
     /** Seconds until the bucket gains its next token. */

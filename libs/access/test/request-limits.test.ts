@@ -26,6 +26,17 @@ test('each key has its own burst and sustained rate', () => {
   expect(allowed(limits, 50)).toBe(30)
 })
 
+test('an ack overdraws an empty bucket by at most one burst, and the sustained rate still holds', () => {
+  const clock = new ManualClock()
+  const limits = new RequestLimits(clock)
+  expect(allowed(limits, 50)).toBe(30)
+  const acks = Array.from({ length: 50 }, () => limits.admit(keyOf('a'), LIMIT, true))
+  expect(acks.filter(({ rejection }) => rejection === undefined)).toHaveLength(30)
+  expect(acks[29]!.headers).toContain('"key";a=0;w=4')
+  clock.advance(4000)
+  expect(allowed(limits, 50)).toBe(10)
+})
+
 test('of several managers each lets its share through in the long run', () => {
   const clock = new ManualClock()
   const managers = [1, 2, 3, 4, 5].map(() => new RequestLimits(clock))

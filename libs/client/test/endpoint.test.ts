@@ -16,6 +16,7 @@ const CONNECT = { timeout: 60_000 }
 let stub: {
   offer: string
   bytesMax: string | undefined
+  exemptsPolls?: boolean
   httpBody: object
   /** Handles a frame instead of responding with success. */
   onFrame: ((frame: ClientFrame, webSocket: WebSocket) => void) | undefined
@@ -36,6 +37,7 @@ beforeEach(async () => {
   new WebSocketServer({ server, autoPong: false })
     .on('headers', (lines) => {
       if (stub.bytesMax !== undefined) lines.push(`sluice-message-bytes-max: ${stub.bytesMax}`)
+      if (stub.exemptsPolls === true) lines.push('sluice-uncounted-polls: 1')
     })
     .on('connection', (webSocket) => {
       stub.sockets.push(webSocket)
@@ -167,6 +169,20 @@ test('the requests beyond 1024 in flight use HTTP, and no message exceeds the si
   expect(sizes.length).toBeLessThan(30)
   expect(Math.max(...sizes)).toBeLessThanOrEqual(10_000)
 })
+
+test.each([
+  [true, 0],
+  [false, 77],
+])(
+  'with a load balancer that exempts long polls: %s, %i requests beside 1,100 of them use HTTP',
+  async (exempts, count) => {
+    stub.exemptsPolls = exempts
+    await untilConnected()
+    const polls = Array.from({ length: 1100 }, () => transport({ path: 'consumer/consume' }))
+    const transports = await Promise.all([...polls, transport()])
+    expect(transports.filter((one) => one === 'http')).toHaveLength(count)
+  },
+)
 
 test('part of a large response shows that the connection is alive', async () => {
   const connection = new Connection(address, CONNECT, () => undefined)

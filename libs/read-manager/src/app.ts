@@ -17,6 +17,7 @@ import { DeliveryCounts } from './consume/delivery-counts.js'
 import { LongPoll } from './consume/long-poll.js'
 import { confirmInPartitions } from './consume/partition-confirmations.js'
 import { PartitionWatch } from './consume/partition-watch.js'
+import { withinSlots } from './consume/poll-slots.js'
 import { relayedConsume } from './relayed-consume.js'
 import { Requeues } from './consume/requeues.js'
 import { ServedPartitions } from './consume/served-partitions.js'
@@ -69,7 +70,8 @@ export function startReadManager(
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
   const { clock, random, logger, closers, time, metrics, cluster, access, processes } = parts
   const { metadata, partitions, leaseClient, activity } = cluster
-  const watch = new PartitionWatch(partitions, leaseClient)
+  const polling = withinSlots(cluster)
+  const watch = new PartitionWatch(polling, polling)
   closers.add('partition watch', () => watch.close())
   const attemptClock = new AttemptClock(clock)
   const requeues = new Requeues({ partitions, attemptClock, clock, logger })
@@ -123,7 +125,14 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const polls = new JobPolls(partitions, timeoutMs)
   closers.add('job polls', () => polls.close())
   const reads = new SharedReads(shared)
-  const streams = new MessageStreams({ ...shared, reads, consumeService, watch, members })
+  const streams = new MessageStreams({
+    ...shared,
+    leaseClient: polling,
+    reads,
+    consumeService,
+    watch,
+    members,
+  })
   metrics.gauge(
     'sluice_open_streams',
     'Open message streams, over Server-Sent Events or WebSocket',

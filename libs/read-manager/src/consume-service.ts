@@ -8,6 +8,7 @@ import type { ConsumeInFlight, PassRequest, PushResult } from './consume/consume
 import type { LongPoll } from './consume/long-poll.js'
 import type { MessageJson } from './consume/message-json.js'
 import { Pass } from './consume/pass.js'
+import { type Place, WaitingLines } from './consume/waiting-lines.js'
 import { type ConsumerDirectory, hasNoMembers } from './consumer-directory.js'
 import type { RatePermits } from './leases/rate-permits.js'
 import { autoAck } from './modes/auto-ack.js'
@@ -42,13 +43,17 @@ interface ConsumeParts extends ModeParts {
   readonly random: Random
 }
 
+/** The turns of an idle line whose requests cannot subscribe. A new message costs a pass of each of them. */
+const POLLING_TURNS = 8
+
 /**
  * Serves consume requests. It asks the topic's partitions for messages in the way that the consumer's ack mode
  * requires. If there are none, it waits: for the leaders to push messages if the consumer has leases, and otherwise for
- * a long poll to report messages, after which it asks again.
+ * a long poll to report messages, after which it asks again. If many requests wait, they take turns to do so.
  */
 export class ConsumeService {
   readonly #parts: ConsumeParts
+  readonly #lines = new WaitingLines()
 
   constructor(parts: ConsumeParts) {
     this.#parts = parts
@@ -74,74 +79,95 @@ export class ConsumeService {
     if (!(await caller.isThere())) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
     let pushed: PushResult | undefined
-    for (let isFirst = true; ; isFirst = false) {
-      // The consumer may have been paused, changed or deregistered during a wait.
-      let consumer: ConsumerInfo
-      try {
-        consumer = await directory.reader(request)
-      } catch (error) {
-        // Otherwise the pushed messages would stay leased, and use up a delivery attempt.
-        const raftGroupIds = pushed === undefined ? [] : [...pushed.leased.keys(), ...pushed.inDoubt]
-        this.undelivered({ consumerId: request.consumerId, requestId, attempt, raftGroupIds })
-        throw error
+    let place: Place | undefined
+    let awaitsTurn = false
+    let isEmpty = false
+    try {
+      for (let isFirst = true; ; isFirst = false) {
+        // The consumer may have been paused, changed or deregistered during a wait.
+        let consumer: ConsumerInfo
+        try {
+          consumer = await directory.reader(request)
+        } catch (error) {
+          // Otherwise the pushed messages would stay leased, and use up a delivery attempt.
+          const raftGroupIds = pushed === undefined ? [] : [...pushed.leased.keys(), ...pushed.inDoubt]
+          this.undelivered({ consumerId: request.consumerId, requestId, attempt, raftGroupIds })
+          throw error
+        }
+        activity.seen('consumer', consumer.id)
+        if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
+        const isRetry = isFirst && request.isRetry
+        const passRequest = {
+          consumer,
+          messagesMax,
+          hasOthers,
+          defersLast,
+          sharesLast: request.sharesLast,
+          startsAtOnce: request.startsAtOnce || undefined,
+          worker: request.worker,
+          member,
+          requestId,
+          isRetry,
+          isBinary,
+          attempt,
+          caller,
+          startedMs,
+          pushed,
+        }
+        if ((isFirst ? !isRetry : awaitsTurn) && leftMs() > 0) {
+          const isDirect = place === undefined && pushWaits.accepts(consumer)
+          if (!isDirect) place ??= this.#join(passRequest)
+          awaitsTurn = place?.hasTurn === false && !caller.gone
+          if (awaitsTurn) {
+            await longPoll.wait(consumer, place!.watch, { timeoutMs: leftMs(), caller })
+            continue
+          }
+          // A request that is going to wait needs no proof that the partitions are empty now.
+          if (
+            (isDirect || (!caller.gone && pushWaits.accepts(consumer, true))) &&
+            !pushWaits.hasBacklog(consumer)
+          ) {
+            pushed = await pushWaits.wait(passRequest, leftMs())
+            continue
+          }
+        }
+        if (place?.hasTurn === true && leftMs() <= 0) place.retire()
+        const elapsedMs = Math.floor(clock.monotonic() - startedMs)
+        const { pass, delivery } = await (place !== undefined
+          ? this.#readInLine(passRequest, place)
+          : consumer.leases?.rateLimit !== undefined
+            ? this.#readWithPermits(passRequest)
+            : this.#read(passRequest))
+        const { messages, skipped } = pass
+        if (consumer.leases !== undefined) pushWaits.notePass(pass)
+        // Partitions report deleted messages only once, so that report is returned without waiting for messages.
+        const hasNews = pass.hasNews || delivery.leased?.lastWaits === true
+        const timeoutMs = leftMs()
+        if (hasNews || caller.gone || (timeoutMs <= 0 && pushed === undefined)) {
+          // A consumer that was removed during the pass gets an error, not an empty response.
+          if (messages.count === 0) await directory.consumer(request)
+          // The code that sends the response checks whether the client has disconnected, so that state must be current.
+          await caller.isThere()
+          isEmpty = !hasNews
+          counts.delivered(messages.count, messages.sizeBytes)
+          const { receipt, isPending, heldMs, leased } = delivery
+          const waitedMs = Math.max(elapsedMs - (leased?.pushAgeMs ?? 0), 0)
+          return { consumer, messages, skipped, waitedMs, receipt, isPending, heldMs, leased }
+        }
+        // A subscription that failed would probably fail again at once.
+        const hasFailed = (pushed?.inDoubt.size ?? 0) > 0
+        pushed = undefined
+        if (timeoutMs <= 0) continue
+        if (place === undefined && !pushWaits.accepts(consumer)) place = this.#join(passRequest)
+        place?.foundNothing()
+        awaitsTurn = place?.hasTurn === false
+        if (awaitsTurn) continue
+        if (!hasFailed && pushWaits.accepts(consumer, true))
+          pushed = await pushWaits.wait(passRequest, timeoutMs)
+        else await longPoll.wait(consumer, delivery.watch, { timeoutMs, caller })
       }
-      activity.seen('consumer', consumer.id)
-      if (member !== undefined && consumer.leases?.order !== 'partition') throw hasNoMembers(consumer)
-      const isRetry = isFirst && request.isRetry
-      const passRequest = {
-        consumer,
-        messagesMax,
-        hasOthers,
-        defersLast,
-        sharesLast: request.sharesLast,
-        startsAtOnce: request.startsAtOnce || undefined,
-        worker: request.worker,
-        member,
-        requestId,
-        isRetry,
-        isBinary,
-        attempt,
-        caller,
-        startedMs,
-        pushed,
-      }
-      // A request that is going to wait needs no proof that the partitions are empty now.
-      if (
-        isFirst &&
-        !isRetry &&
-        leftMs() > 0 &&
-        pushWaits.accepts(consumer) &&
-        !pushWaits.hasBacklog(consumer)
-      ) {
-        pushed = await pushWaits.wait(passRequest, leftMs())
-        continue
-      }
-      const elapsedMs = Math.floor(clock.monotonic() - startedMs)
-      const isLimited = consumer.leases?.rateLimit !== undefined && consumer.isPaused !== true
-      const { pass, delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
-        ? this.#readWithPermits(passRequest)
-        : this.#read(passRequest))
-      const { messages, skipped } = pass
-      if (consumer.leases !== undefined) pushWaits.notePass(pass)
-      // Partitions report deleted messages only once, so that report is returned without waiting for messages.
-      const hasNews = pass.hasNews || delivery.leased?.lastWaits === true
-      const timeoutMs = leftMs()
-      if (hasNews || caller.gone || (timeoutMs <= 0 && pushed === undefined)) {
-        // A consumer that was removed during the pass gets an error, not an empty response.
-        if (messages.count === 0) await directory.consumer(request)
-        // The code that sends the response checks whether the client has disconnected, so that state must be current.
-        await caller.isThere()
-        counts.delivered(messages.count, messages.sizeBytes)
-        const { receipt, isPending, heldMs, leased } = delivery
-        const waitedMs = Math.max(elapsedMs - (leased?.pushAgeMs ?? 0), 0)
-        return { consumer, messages, skipped, waitedMs, receipt, isPending, heldMs, leased }
-      }
-      // A subscription that failed would probably fail again at once.
-      const hasFailed = (pushed?.inDoubt.size ?? 0) > 0
-      pushed = undefined
-      if (timeoutMs <= 0) continue
-      if (!hasFailed && pushWaits.accepts(consumer)) pushed = await pushWaits.wait(passRequest, timeoutMs)
-      else await longPoll.wait(consumer, delivery.watch, { timeoutMs, caller })
+    } finally {
+      place?.leave({ isEmpty })
     }
   }
 
@@ -155,10 +181,46 @@ export class ConsumeService {
     return Math.max(clock.now() * ATTEMPTS_PER_MS, attemptClock.now()) + random.below(ATTEMPTS_PER_MS)
   }
 
-  /** Reads the partitions once, for as many messages as the consumer's rate limit permits now. */
+  #join(request: PassRequest): Place {
+    return this.#lines.join(
+      request,
+      this.#parts.pushWaits.accepts(request.consumer, true) ? 1 : POLLING_TURNS,
+    )
+  }
+
+  /** Reads the partitions once, unless the request's wait has ended before its turn, and another has found them empty. */
+  async #readInLine(request: PassRequest, place: Place): Promise<Read> {
+    const { consumer, caller, pushed } = request
+    if (!place.hasTurn && pushed === undefined && (caller.gone || (await place.isProvenEmpty())))
+      return this.#read(asPaused(request))
+    const reading = this.#readWithPermits(request)
+    if (pushed !== undefined || consumer.isPaused === true) return reading
+    place.share(
+      reading.then(
+        ({ pass, delivery }) =>
+          !pass.hasNews &&
+          !caller.gone &&
+          delivery.heldMs === undefined &&
+          delivery.leased?.lastWaits !== true,
+        (error: unknown) => {
+          if (caller.gone) return false
+          throw error
+        },
+      ),
+    )
+    return reading
+  }
+
+  /** Reads the partitions once, for as many messages as the consumer's rate limit, if any, permits now. */
   async #readWithPermits(request: PassRequest): Promise<Read> {
     const { permits } = this.#parts
-    const { consumer } = request
+    const { consumer, pushed } = request
+    if (
+      consumer.leases?.rateLimit === undefined ||
+      consumer.isPaused === true ||
+      (pushed?.leased.size ?? 0) > 0
+    )
+      return this.#read(request)
     const { granted, retryAfterMs } = await permits.take(consumer, request.messagesMax)
     if (granted > 0) {
       const read = await this.#read({ ...request, messagesMax: granted })
@@ -166,7 +228,7 @@ export class ConsumeService {
       return read
     }
     // Like a paused consumer, a throttled one still looks up what an earlier attempt of its request received.
-    const read = await this.#read({ ...request, consumer: { ...consumer, isPaused: true } })
+    const read = await this.#read(asPaused(request))
     const watch: Delivery['watch'] = (wake) => {
       const timer = systemClock.setTimeout(wake, retryAfterMs)
       return [() => systemClock.clearTimeout(timer)]
@@ -184,6 +246,11 @@ export class ConsumeService {
     if (pass.skipped.size > 0) this.undelivered(delivery.receipt)
     throw failure
   }
+}
+
+/** A paused consumer's pass takes no new messages. */
+function asPaused(request: PassRequest): PassRequest {
+  return { ...request, consumer: { ...request.consumer, isPaused: true } }
 }
 
 function modeOf({ ack, leases }: ConsumerInfo): Mode {

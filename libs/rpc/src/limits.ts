@@ -14,7 +14,8 @@ export interface RpcLimits {
 
 export const DEFAULT_LIMITS: RpcLimits = {
   frameBytesMax: 16 * 1024 * 1024,
-  inFlightMax: 8192,
+  // Half of it must exceed a read manager's subscriptions and long polls together.
+  inFlightMax: 65_536,
   writeBufferBytesMax: 64 * 1024 * 1024,
   connectTimeoutMs: 2000,
   pingMs: 1000,

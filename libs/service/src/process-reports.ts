@@ -35,7 +35,10 @@ export class ProcessReports {
     const stalls = repeatedStalls()
     const limits = reachedLimits()
     if (expiring.length + limits.length === 0 && stalls === undefined) return others
-    return [{ process: this.#process, expiring, ...(stalls && { stalls }), ...(limits.length > 0 && { limits }) }, ...others]
+    return [
+      { process: this.#process, expiring, ...(stalls && { stalls }), ...(limits.length > 0 && { limits }) },
+      ...others,
+    ]
   }
 
   record(reports: readonly ProcessReport[]): void {

@@ -158,7 +158,7 @@ const CONNECTIONS = [
     'The broker closes the oldest ones of the address that uses the most.',
   ],
   [
-    'List elements of requests in flight',
+    'List elements of fetches in flight, and again of all other requests',
     `${count(LARGE_REQUEST_LIMITS.tenantElementsMax)} per key, and ${count(LARGE_REQUEST_LIMITS.elementsMax)} in total`,
     `Requests with more than ${count(LARGE_REQUEST_LIMITS.smallElementsMax)} elements wait.`,
   ],

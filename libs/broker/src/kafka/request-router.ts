@@ -6,6 +6,7 @@ import {
   ElementBudget,
   encodeResponse,
   ErrorCode,
+  FETCH,
   hasErrorCode,
   MessageLimitError,
   ProtocolError,
@@ -32,6 +33,8 @@ export class RequestRouter {
   readonly #budget = new TurnBudget(REQUESTS_PER_TURN)
   readonly #publicBudget = new TurnBudget(PUBLIC_REQUESTS_PER_TURN)
   readonly #large = new LargeRequests()
+  /** Separate, so that waiting fetches cannot block the produce requests that would end their wait. */
+  readonly #largeFetches = new LargeRequests()
 
   constructor(handlers: readonly Handler[], clock: Clock) {
     this.#handlers = new Map(handlers.map((handler) => [handler.api.key, handler]))
@@ -96,7 +99,8 @@ export class RequestRouter {
       request = decodeRequest(api, header, frame, new ElementBudget(LARGE_REQUEST_LIMITS.smallElementsMax))
     } catch (error) {
       if (!(error instanceof MessageLimitError)) throw error
-      return this.#large.run(context.tenant, async (elements) => {
+      const large = api.key === FETCH.key ? this.#largeFetches : this.#large
+      return large.run(context.tenant, async (elements) => {
         checkAdmitted(context)
         return await respond(decodeRequest(api, header, frame, elements), context)
       })

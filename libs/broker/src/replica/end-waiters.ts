@@ -10,7 +10,7 @@ interface Waiter {
   readonly reject: (error: Error) => void
 }
 
-const WAITERS_MAX = 10_000
+export const WAITERS_MAX = 10_000
 /** Long polls that expire within this interval are ended together. */
 const SWEEP_MS_MIN = 25
 
@@ -42,7 +42,12 @@ export class EndWaiters {
 
   wait({ offset, consumerId = 0 }: AwaitedUpdate, waitMs: number): Promise<void> {
     if (this.#waiters.length >= WAITERS_MAX) {
-      noteLimitReached({ name: 'long_polls_per_partition', max: WAITERS_MAX, remedy: 'Further long polls at that partition fail with OVERLOADED. Use fewer groups or streams on its topic.' })
+      noteLimitReached({
+        name: 'long_polls_per_partition',
+        max: WAITERS_MAX,
+        remedy:
+          'Further long polls at that partition fail with OVERLOADED. Use fewer groups or streams on its topic.',
+      })
       throw new BrokerError(
         'OVERLOADED',
         `this partition has reached its limit of ${WAITERS_MAX} waiting long polls; retry later`,

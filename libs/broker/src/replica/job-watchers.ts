@@ -32,7 +32,12 @@ export class JobWatchers {
    */
   watch(consumerId: number, offsets: ReadonlySet<number>, listener: Listener): () => void {
     if (this.#count + offsets.size > WATCHED_JOBS_MAX) {
-      noteLimitReached({ name: 'awaited_jobs_per_partition', max: WATCHED_JOBS_MAX, remedy: 'Further requests that wait for a job of that partition fail with OVERLOADED. Wait for fewer jobs at once, or add partitions.' })
+      noteLimitReached({
+        name: 'awaited_jobs_per_partition',
+        max: WATCHED_JOBS_MAX,
+        remedy:
+          'Further requests that wait for a job of that partition fail with OVERLOADED. Wait for fewer jobs at once, or add partitions.',
+      })
       throw new BrokerError(
         'OVERLOADED',
         `this partition has reached its limit of ${WATCHED_JOBS_MAX} awaited jobs; retry later`,

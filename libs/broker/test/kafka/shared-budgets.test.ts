@@ -1,9 +1,14 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect as connectTo, createServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
+import { systemClock } from '@sluice/foundation'
+import { encodeRequest, FETCH, METADATA, readRequestHeader } from '@sluice/kafka-protocol'
+import type { RequestContext } from '../../src/kafka/handler.js'
 import { LargeRequests } from '../../src/kafka/large-requests.js'
 import { LOGIN_LIMITS, PendingLogins } from '../../src/kafka/pending-logins.js'
+import { RequestRouter } from '../../src/kafka/request-router.js'
 import { ResponseMemory, UNSENT_LIMITS } from '../../src/kafka/response-memory.js'
+import type { SaslSession } from '../../src/kafka/sasl-session.js'
 import { sentBytesOf } from '../../src/kafka/sent-bytes.js'
 import type { Holder } from '../../src/kafka/usage.js'
 
@@ -128,4 +133,29 @@ test('large requests wait for room, and one tenant cannot take all of it', async
   for (const fail of failures) fail()
   await jest.runAllTimersAsync()
   expect(started.slice(3)).toEqual(['exporter', 'flood'])
+})
+
+test('large fetches that wait for messages leave room for other large requests', async () => {
+  const started: string[] = []
+  const handlers = [FETCH, METADATA].map((api) => ({
+    api,
+    respond: () => new Promise(() => started.push(api.name)),
+  }))
+  const router = new RequestRouter(handlers, systemClock)
+  const context = {
+    tenant: 'a',
+    access: { isAdmitted: true, countRequest: () => 0 },
+  } as unknown as RequestContext
+  const header = { correlationId: 1, clientId: 'a' }
+  const partitions = Array.from({ length: 80_000 }, (_, partition) => ({ partition }))
+  const fetch = encodeRequest(FETCH, 4, header, { topics: [{ topic: 'a', partitions }] })
+  const metadata = encodeRequest(METADATA, 4, header, {
+    topics: Array.from({ length: 600 }, () => ({ name: 'a' })),
+  })
+  for (const parts of [fetch, fetch, fetch, metadata]) {
+    const frame = Buffer.concat(parts).subarray(4)
+    void router.respond(readRequestHeader(frame), frame, context, {} as SaslSession)
+    await jest.runAllTimersAsync()
+  }
+  expect(started).toEqual(['Fetch', 'Fetch', 'Metadata'])
 })

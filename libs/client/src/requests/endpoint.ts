@@ -29,7 +29,7 @@ interface EndpointParts {
  * - If the connection is lost, the requests in flight are retried, and it accepts the next offer after `RECONNECT_MS`.
  * - If a request has waited about 1.5 seconds, and nothing arrives after a ping, it closes the connection about 1.5 seconds
  *   later, and treats it as lost.
- * - A request that exceeds the size limit, or that finds 1024 requests in flight, is sent over HTTP.
+ * - A request that exceeds the size limit, or that finds 1024 requests other than long polls in flight, is sent over HTTP.
  */
 export class Endpoint {
   #address: ClusterAddress

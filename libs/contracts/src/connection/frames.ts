@@ -13,6 +13,8 @@ export const CONNECTION = {
   offerHeader: 'sluice-connection',
   /** The handshake's response header with the maximum size of a client's WebSocket message. */
   bytesMaxHeader: 'sluice-message-bytes-max',
+  /** The handshake's response header that says that long polls do not count against the connection's requests. */
+  pollsHeader: 'sluice-uncounted-polls',
   /** The paths of the operations. A request frame names its operation by its position in this list, from 1. */
   operations: [
     '/producer/produce',

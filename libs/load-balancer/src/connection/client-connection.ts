@@ -24,7 +24,7 @@ interface Client {
 }
 
 /** In flight per connection, without long polls. Further requests are rejected with OVERLOADED. */
-const REQUESTS_MAX = 1024
+export const REQUESTS_MAX = 1024
 /** The number of consume responses whose messages a late cancellation can still requeue. */
 const RECEIPTS_MAX = 64
 
@@ -145,7 +145,11 @@ export class ClientConnection {
 }
 
 function tooManyRequests(): BrokerError {
-  noteLimitReached({ name: 'requests_per_connection', max: REQUESTS_MAX, remedy: 'Further requests on that connection fail with OVERLOADED. Let the client send fewer at once.' })
+  noteLimitReached({
+    name: 'requests_per_connection',
+    max: REQUESTS_MAX,
+    remedy: 'Further requests on that connection fail with OVERLOADED. Let the client send fewer at once.',
+  })
   const message = `${REQUESTS_MAX} requests are already in flight on this connection; retry later`
   return new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
 }

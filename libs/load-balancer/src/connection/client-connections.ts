@@ -13,7 +13,7 @@ interface Parts extends ConnectionParts {
   readonly bodyBytesMax: number
 }
 
-const CONNECTIONS_MAX = 10_000
+export const CONNECTIONS_MAX = 10_000
 /** Clients send larger requests over HTTP. */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 /** Below the idle timeouts of common proxies. */
@@ -37,7 +37,9 @@ export class ClientConnections {
       clientTracking: false,
       handleProtocols: () => CONNECTION.protocol,
     })
-    this.#server.on('headers', (lines) => lines.push(`${CONNECTION.bytesMaxHeader}: ${maxPayload}`))
+    this.#server.on('headers', (lines) =>
+      lines.push(`${CONNECTION.bytesMaxHeader}: ${maxPayload}`, `${CONNECTION.pollsHeader}: 1`),
+    )
     this.#server.on('wsClientError', (error, socket, request) => {
       const failure = new BrokerError(
         'INVALID_REQUEST',
@@ -69,7 +71,13 @@ export class ClientConnections {
       )
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
     if (this.#open.size >= CONNECTIONS_MAX) {
-      noteLimitReached({ name: 'client_connections', max: CONNECTIONS_MAX, remedy: 'Further clients use HTTP, which is slower. Share one client in each process, or add a load balancer.', onlyDelays: true })
+      noteLimitReached({
+        name: 'client_connections',
+        max: CONNECTIONS_MAX,
+        remedy:
+          'Further clients use HTTP, which is slower. Share one client in each process, or add a load balancer.',
+        onlyDelays: true,
+      })
       throw new BrokerError(
         'OVERLOADED',
         `${CONNECTIONS_MAX} clients are already connected to this load balancer; use HTTP`,

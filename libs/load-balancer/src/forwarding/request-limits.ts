@@ -6,7 +6,7 @@ interface KindLimit extends ProcessLimit {
   readonly noun: string
 }
 
-const VERDICTS_MAX = 1024
+export const VERDICTS_MAX = 1024
 
 /** Returns each kind's limit on the requests in flight. */
 export function limitsByKind({

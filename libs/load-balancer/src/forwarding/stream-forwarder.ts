@@ -13,7 +13,7 @@ import type { Manager } from '../managers/manager.js'
 import { headOf } from '../managers/upgrade.js'
 
 /** Each stream uses two connections. Further streams are rejected with OVERLOADED. */
-const STREAMS_MAX = 10_000
+export const STREAMS_MAX = 10_000
 const PASSED_ON = [
   'accept',
   'last-event-id',
@@ -64,7 +64,11 @@ export class StreamForwarder {
    */
   #begin(client: ServerResponse | Socket): AbortSignal {
     if (this.#open.size >= STREAMS_MAX) {
-      noteLimitReached({ name: 'open_streams', max: STREAMS_MAX, remedy: 'Further streams fail with OVERLOADED. Add a load balancer.' })
+      noteLimitReached({
+        name: 'open_streams',
+        max: STREAMS_MAX,
+        remedy: 'Further streams fail with OVERLOADED. Add a load balancer.',
+      })
       throw new BrokerError(
         'OVERLOADED',
         `${STREAMS_MAX} streams are already open at this load balancer; retry later`,

@@ -1,6 +1,16 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { arrivalsSeen, delay, endedWithin, messageOf, noteLimitReached, sharedInterval, systemClock, systemRandom, TurnoverList } from '@sluice/foundation'
+import {
+  arrivalsSeen,
+  delay,
+  endedWithin,
+  messageOf,
+  noteLimitReached,
+  sharedInterval,
+  systemClock,
+  systemRandom,
+  TurnoverList,
+} from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { managerPass, OPENNESS, type Openness } from '@sluice/service'
@@ -243,12 +253,16 @@ export class Manager {
     kind: RequestKind,
   ): void {
     const pool = this.#pools[kind]
-    const hasRoom = pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
+    const hasRoom = pool.dispatch(
+      { method, path, body, headers: this.#withPass(headers), reset: false },
+      attempt,
+    )
     if (hasRoom || pool.stats.size <= this.#limits.connectionsMax) return
     noteLimitReached({
       name: 'manager_connections',
       max: this.#limits.connectionsMax,
-      remedy: 'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
+      remedy:
+        'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
       onlyDelays: true,
     })
   }

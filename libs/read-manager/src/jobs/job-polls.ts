@@ -20,7 +20,7 @@ const POLL_MS = 5000
  * is rejected (`CALLS_MAX`). The limits leave most of a broker connection's capacity to consume requests and acks.
  */
 const POLLS_MAX = 1000
-const CALLS_MAX = 1500
+export const CALLS_MAX = 1500
 const LOOKUPS_AT_ONCE = 100
 
 /**
@@ -121,7 +121,12 @@ export class JobPolls {
 
   async #call(raftGroupId: GroupId, request: JobStatusRequest): Promise<ReadonlyMap<number, JobReport>> {
     if (this.#callCount >= CALLS_MAX) {
-      noteLimitReached({ name: 'job_lookups', max: CALLS_MAX, remedy: 'Further requests for the status of jobs fail with OVERLOADED. Watch many jobs in one request, or add a read manager.' })
+      noteLimitReached({
+        name: 'job_lookups',
+        max: CALLS_MAX,
+        remedy:
+          'Further requests for the status of jobs fail with OVERLOADED. Watch many jobs in one request, or add a read manager.',
+      })
       throw new BrokerError(
         'OVERLOADED',
         `${CALLS_MAX} job lookups are already in flight at this read manager; retry later`,

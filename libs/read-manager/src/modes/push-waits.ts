@@ -23,11 +23,10 @@ interface PushParts {
  * leader's messages.
  */
 const SUBSCRIPTION_MS = 5000
-/**
- * Each subscription occupies one of the 8192 requests that may be in flight to a broker. Further requests share long
- * polls instead.
- */
-const SUBSCRIPTIONS_MAX = 2000
+/** Beyond this many subscriptions, a request subscribes only in its turn (`WaitingLines`). */
+const DIRECT_MAX = 2000
+/** Each subscription is a request in flight to a broker. Further consume requests share long polls instead. */
+const SUBSCRIPTIONS_MAX = 15_000
 const BACKLOGS_MAX = 50_000
 /**
  * A pass costs a quorum round trip for each empty partition, and a subscription one RPC for each broker. A backlog in
@@ -49,12 +48,13 @@ export class PushWaits {
     this.#parts = parts
   }
 
-  accepts({ leases }: ConsumerInfo): boolean {
+  /** @param hasTurn true for a request that has its turn in a line */
+  accepts({ leases }: ConsumerInfo, hasTurn = false): boolean {
     return (
       leases !== undefined &&
       leases.windowMs === undefined &&
       leases.rateLimit === undefined &&
-      this.#count < SUBSCRIPTIONS_MAX
+      this.#count < (hasTurn ? SUBSCRIPTIONS_MAX : DIRECT_MAX)
     )
   }
 

@@ -25,7 +25,7 @@ interface Route {
   readonly terms: WeakMap<PartitionReplica, number>
 }
 
-/** Further attempts back off. They share the links to other brokers, which allow 8192 requests. */
+/** Further attempts back off. They share the links to other brokers, which limit the requests in flight. */
 export const ATTEMPTS_IN_FLIGHT_MAX = 1024
 /** How long a new leader waits for the batches that other brokers have accepted. */
 const EARLIER_BATCHES_MS = 1000

@@ -17,6 +17,7 @@ import { maskMessage } from './masked-message.js'
 export const PROTOCOL = 'sluice.v1'
 export const OFFER_HEADER = 'sluice-connection'
 const BYTES_MAX_HEADER = 'sluice-message-bytes-max'
+const POLLS_HEADER = 'sluice-uncounted-polls'
 /** The maximum number of requests in flight, and of frames in one message, that a load balancer accepts. */
 const REQUESTS_MAX = 1024
 /** The maximum size of a load balancer's WebSocket message. It is above the largest consume response. */
@@ -28,6 +29,7 @@ const IDS_MAX = 2 ** 30
 interface Pending {
   readonly resolve: (response: ServerFrame) => void
   readonly reject: (error: unknown) => void
+  readonly isUncounted: boolean
   readonly timeoutMs: number
   /** Monotonic time. */
   readonly deadline: number
@@ -49,6 +51,9 @@ export class Connection {
   #queue: Buffer[] = []
   #queuedBytes = 0
   #lastId = 0
+  /** False if the load balancer counts long polls against `REQUESTS_MAX`. */
+  #exemptsPolls = false
+  #uncountedCount = 0
   #isRetired = false
   /** Fires no later than the earliest deadline, and keeps the process alive while a request is in flight. */
   #timer: NodeJS.Timeout | undefined
@@ -74,6 +79,7 @@ export class Connection {
     this.#webSocket = webSocket
     webSocket.once('upgrade', ({ headers }) => {
       const bytesMax = Number(headers[BYTES_MAX_HEADER])
+      this.#exemptsPolls = headers[POLLS_HEADER] !== undefined
       if (bytesMax > 0) webSocket.once('open', () => (this.#bytesMax = bytesMax))
       else webSocket.terminate()
     })
@@ -87,7 +93,9 @@ export class Connection {
 
   get isReady(): boolean {
     return (
-      this.#webSocket.readyState === WebSocket.OPEN && !this.#isRetired && this.#pending.size < REQUESTS_MAX
+      this.#webSocket.readyState === WebSocket.OPEN &&
+      !this.#isRetired &&
+      this.#pending.size - this.#uncountedCount < REQUESTS_MAX
     )
   }
 
@@ -107,7 +115,10 @@ export class Connection {
       const deadline = performance.now() + timeoutMs
       const cancel = (): void => this.#cancel(id, signal!.reason)
       signal?.addEventListener('abort', cancel)
-      this.#pending.set(id, { resolve, reject, timeoutMs, deadline, signal, cancel })
+      // Every consume request of this library has `wait_ms`.
+      const isUncounted = this.#exemptsPolls && path === 'consumer/consume'
+      if (isUncounted) this.#uncountedCount++
+      this.#pending.set(id, { resolve, reject, isUncounted, timeoutMs, deadline, signal, cancel })
       if (deadline < this.#timerAt) this.#checkAt(deadline)
       else this.#timer!.ref()
       this.#send(frame)
@@ -187,6 +198,7 @@ export class Connection {
   #take(id: number): Pending | undefined {
     const pending = this.#pending.get(id)
     this.#pending.delete(id)
+    if (pending?.isUncounted === true) this.#uncountedCount--
     pending?.signal?.removeEventListener('abort', pending.cancel)
     if (this.#pending.size === 0) this.#timer?.unref()
     if (this.#isRetired) this.retire()

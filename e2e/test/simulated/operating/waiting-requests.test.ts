@@ -132,10 +132,8 @@ test('workers beyond the subscriptions are not woken by a job, and a burst reach
       running.push(text)
       await end.promise
     }
-    await Promise.all(
-      times(workerCount, () => sluice.work(topic, { concurrency: 1, prefetch: false }, handle)),
-    )
-    await delay(1000)
+    for (let i = 0; i < workerCount; i++) void sluice.work(topic, { concurrency: 1, prefetch: false }, handle)
+    await delay(5000)
   }
   await work('crowded', 2000)
   await work('lined', 400)

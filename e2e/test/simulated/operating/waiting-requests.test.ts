@@ -42,7 +42,7 @@ test('the limit on long polls is a health problem until it is no longer reached'
   await sluice.createTopic('jobs')
   const { consumer_id } = await joinGroup(sluice, 'jobs')
   const client = connect(ONCE)
-  const poll = { topic: 'jobs', consumer_id, wait_ms: 5000 }
+  const poll = { topic: 'jobs', consumer_id, max_messages: 1, wait_ms: 5000 }
   const codes = await Promise.all(times(4, () => codeOf(client.request('POST', '/consumer/consume', poll))))
   expect(codes.sort()).toEqual(['OVERLOADED', 'none', 'none', 'none'])
   expect(await limitProblems()).toEqual([problem('long_polls', 'LOAD_BALANCER_POLLS_MAX')])

@@ -154,7 +154,7 @@ test('large fetches that wait for messages leave room for other large requests',
   })
   for (const parts of [fetch, fetch, fetch, metadata]) {
     const frame = Buffer.concat(parts).subarray(4)
-    void router.respond(readRequestHeader(frame), frame, context, {} as SaslSession)
+    void router.respond(readRequestHeader(frame), frame, context, undefined as unknown as SaslSession)
     await jest.runAllTimersAsync()
   }
   expect(started).toEqual(['Fetch', 'Fetch', 'Metadata'])

@@ -58,7 +58,14 @@ const RESTRICTIONS = [
         'wal/lock',
         'wal/open-or-replace',
       ],
-      service: ['certificates', 'cluster-credentials', 'env-reader', 'setting-names', 'stalls/thread-cpu'],
+      service: [
+        'certificates',
+        'clients/open-files',
+        'cluster-credentials',
+        'env-reader',
+        'setting-names',
+        'stalls/thread-cpu',
+      ],
     },
   },
   {

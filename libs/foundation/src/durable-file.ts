@@ -1,5 +1,6 @@
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { withFreeDescriptor } from './free-descriptor.js'
 
 /**
  * Replaces a file atomically, so that a crash leaves either the old or the new content. It writes and fsyncs a
@@ -14,7 +15,7 @@ export async function writeDurably(
   const draft = join(dirname(path), `.${basename(path)}.draft`)
   // An existing temporary file would keep its permissions, and a symlink in its place would be followed.
   await rm(draft, { force: true })
-  const handle = await open(draft, 'wx', mode)
+  const handle = await withFreeDescriptor(() => open(draft, 'wx', mode))
   try {
     // Under Yarn's Plug'n'Play, `writeFile` accepts no iterable. Each call continues where the last one ended.
     for (const part of typeof content === 'string' ? [content] : content) await handle.writeFile(part)
@@ -33,7 +34,7 @@ export async function writeDurably(
 
 export async function readIfPresent(path: string): Promise<string | undefined> {
   try {
-    return await readFile(path, 'utf8')
+    return await withFreeDescriptor(() => readFile(path, 'utf8'))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
@@ -54,7 +55,7 @@ export async function makeDirectoryDurably(directory: string, mode = 0o700): Pro
 export async function syncDirectory(directory: string): Promise<void> {
   // Windows rejects the fsync of a directory with EPERM. Only remote commands, such as an online backup, run there.
   if (process.platform === 'win32') return
-  const handle = await open(directory, 'r')
+  const handle = await withFreeDescriptor(() => open(directory, 'r'))
   try {
     await handle.sync()
   } finally {

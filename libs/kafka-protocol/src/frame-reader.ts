@@ -23,6 +23,12 @@ export class FrameReader {
     return this.#bufferedBytes
   }
 
+  /** The bytes that the next frame lacks, or 0 if its size is not known yet. */
+  get missingBytes(): number {
+    if (this.#bufferedBytes < PREFIX_BYTES) return 0
+    return Math.max(PREFIX_BYTES + this.#peekSize() - this.#bufferedBytes, 0)
+  }
+
   /** Takes ownership of `chunk`: frames may be views of it. */
   push(chunk: Uint8Array): void {
     if (chunk.length === 0) return

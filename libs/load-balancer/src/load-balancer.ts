@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { AttemptClock } from '@sluice/contracts'
-import { ByteBudget, type Clock, Closers, delay } from '@sluice/foundation'
+import { type Clock, Closers, delay } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
   BrowserGuard,
@@ -23,6 +23,7 @@ import { ClientAccess } from './managers/client-access.js'
 import { describeClocks } from './managers/clocks.js'
 import type { LoadBalancerConfig } from './config.js'
 import { ClientConnections } from './connection/client-connections.js'
+import { BodyBudget } from './forwarding/body-budget.js'
 import { Forwarder } from './forwarding/forwarder.js'
 import { buildHttp } from './http/http.js'
 import type { ManagerGroup } from './managers/manager-group.js'
@@ -87,7 +88,7 @@ export async function startLoadBalancer(
       tracing,
     })
     const access = new ClientAccess([writeManagers, readManagers], clock)
-    const budget = new ByteBudget(config.bodiesBytesMax)
+    const budget = new BodyBudget(config.bodiesBytesMax)
     const connections = new ClientConnections({
       forwarder,
       managers: { write: writeManagers, read: readManagers },

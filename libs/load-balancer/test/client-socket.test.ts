@@ -3,10 +3,10 @@ import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { ServerFrame } from '@sluice/contracts'
-import { ByteBudget } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
 import { WebSocket, WebSocketServer } from 'ws'
 import { ClientSocket } from '../src/connection/client-socket.js'
+import { BodyBudget } from '../src/forwarding/body-budget.js'
 
 const MIB = 1024 * 1024
 const PART = Buffer.alloc(200_000)
@@ -16,14 +16,14 @@ let client: WebSocket
 /** The load balancer's end of the connection. */
 let accepted: WebSocket
 let socket: ClientSocket
-let budget: ByteBudget
+let budget: BodyBudget
 let clock: ManualClock
 let unsent: number[]
 
 beforeEach(async () => {
   server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
   await once(server, 'listening')
-  budget = new ByteBudget(MIB)
+  budget = new BodyBudget(MIB)
   clock = new ManualClock()
   unsent = []
   server.once('connection', (webSocket, request: IncomingMessage) => {
@@ -44,7 +44,7 @@ afterEach(() => {
   server.close()
 })
 
-const isBudgetFree = (): boolean => budget.hasRoom(MIB)
+const isBudgetFree = (): boolean => budget.usedBytes === 0
 
 function response(id: number, sizeBytes = 0): ServerFrame {
   return { kind: 'response', id, status: 200, retryAfterSeconds: 0, body: Buffer.alloc(sizeBytes) }

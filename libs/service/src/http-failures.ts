@@ -126,7 +126,11 @@ export function failConnection(
     socket.destroy()
     return
   }
-  const failure = connectionFailure(error)
+  socket.end(rawFailure(connectionFailure(error), component), () => socket.destroy())
+}
+
+/** Returns a whole HTTP response that ends its connection. */
+export function rawFailure(failure: BrokerError, component: Component): string {
   const { status } = PROBLEMS[failure.code]
   const body = JSON.stringify(errorBody(failure, component))
   const head = [
@@ -135,7 +139,7 @@ export function failConnection(
     `content-length: ${Buffer.byteLength(body)}`,
     'connection: close',
   ]
-  socket.end(`${head.join('\r\n')}\r\n\r\n${body}`, () => socket.destroy())
+  return `${head.join('\r\n')}\r\n\r\n${body}`
 }
 
 function connectionFailure(error: Error & { readonly code?: string | undefined }): BrokerError {

@@ -11,6 +11,7 @@ import Fastify, {
   type FastifyServerOptions,
 } from 'fastify'
 import type { Logger } from 'pino'
+import { limitConnections } from './clients/http-connection.js'
 import { fail, failConnection, type LoggedIds, loggedIds, toFailure } from './http-failures.js'
 import { parseJsonBody } from './json-body.js'
 import type { Metrics } from './metrics/metrics.js'
@@ -75,6 +76,7 @@ export function createHttpService(options: HttpServiceOptions): FastifyInstance 
     clientErrorHandler: (error, socket) => failConnection(error, socket, component),
     schemaController: { compilersFactory: NO_COMPILERS },
   }) as unknown as FastifyInstance
+  limitConnections(app.server, component)
   closeIdleConnections(app)
   rejectWhileClosing(app, component)
   app.addHook('preValidation', ({ method, routeOptions }, _reply, done) => {

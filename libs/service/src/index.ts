@@ -1,5 +1,14 @@
 export { failureResponse, wantsProblem } from './http-failures.js'
 export { BrowserGuard } from './browser-guard.js'
+export { connectionBudget } from './clients/connection-budget.js'
+export { tooManyConnections } from './clients/http-connection.js'
+export {
+  type BudgetHolder,
+  type ClientState,
+  PROGRESS_LIMITS,
+  ProgressWatch,
+} from './clients/progress-watch.js'
+export { sentBytesOf, transferredBytesOf } from './clients/socket-bytes.js'
 export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions, LISTEN_BACKLOG } from './http-service.js'
 export { describeCertificates } from './certificate-expiry.js'

@@ -5,6 +5,7 @@ import { systemClock } from '@sluice/foundation'
 import type { FastifyInstance } from 'fastify'
 import type { Logger } from 'pino'
 import type { Certificates } from './certificates.js'
+import { admitConnection } from './clients/http-connection.js'
 import { detectTls } from './detect-tls.js'
 
 /** The timeout for a connection's first byte, and for its handshake. */
@@ -56,7 +57,7 @@ function serveTls(
   server.on('connection', (socket: Socket) => {
     // The load balancer re-emits a connection after it has declined a protocol upgrade.
     if (socket instanceof TLSSocket || plain.has(socket)) serve(socket)
-    else {
+    else if (admitConnection(server, socket)) {
       const caller = callerOf(socket)
       beginning.set(caller, socket)
       const timer = systemClock.setTimeout(() => socket.destroy(), BEGIN_MS)

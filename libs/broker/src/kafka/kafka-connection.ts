@@ -11,6 +11,7 @@ import {
   SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
 import { BrokerError } from '@sluice/domain'
+import { type ClientState, PROGRESS_LIMITS, transferredBytesOf } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { KafkaAccess } from './kafka-access.js'
 import { KafkaClient } from './kafka-client.js'
@@ -59,6 +60,8 @@ export const IDLE_MS = 10 * 60_000
 /** One client's connection. It starts the requests in the order of their arrival, and responds in that order. */
 export class KafkaConnection implements MemoryHolder, Sender {
   readonly client = new KafkaClient()
+  /** The number of requests that have ended. */
+  servedMark = 0
   readonly #socket: Socket
   readonly #parts: ConnectionParts
   readonly #clientHost: string
@@ -116,6 +119,26 @@ export class KafkaConnection implements MemoryHolder, Sender {
     return this.#parts.sentBytes()
   }
 
+  get transferredBytes(): number {
+    return transferredBytesOf(this.#socket)
+  }
+
+  get missingBytes(): number {
+    return this.#frames.missingBytes
+  }
+
+  get state(): ClientState {
+    const { writableLength, readableLength, readableHighWaterMark } = this.#socket
+    const { bufferedBytes, missingBytes } = this.#frames
+    if (writableLength > 0) return 'transferring'
+    if (this.#exchanges.length > 0 || this.#next !== undefined) return 'waiting'
+    // A few bytes that complete no first request do not make a connection used.
+    if (bufferedBytes < (this.servedMark === 0 ? PROGRESS_LIMITS.progressBytes : 1)) return 'idle'
+    // A paused socket reads up to its high-water mark, so a client that has sent less is not being held back.
+    const isHeldBack = readableLength > 0 && readableLength >= Math.min(readableHighWaterMark, missingBytes)
+    return isHeldBack ? 'waiting' : 'transferring'
+  }
+
   get tenant(): string {
     return this.#parts.access.tenant ?? this.#clientHost
   }
@@ -167,6 +190,11 @@ export class KafkaConnection implements MemoryHolder, Sender {
   reject(reason: string): void {
     this.#onRejected(reason)
     this.close(reason)
+  }
+
+  /** Kafka has no error for a connection, and its clients reconnect. */
+  evict(reason: string): void {
+    this.reject(reason)
   }
 
   readonly #onRejected = (reason: string): void => this.#parts.onRejected(this.#clientHost, reason)
@@ -267,6 +295,7 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   #finish(exchange: Exchange, response: readonly Uint8Array[]): void {
     exchange.response = response
+    this.servedMark++
     this.#respondedAt = this.#parts.clock.monotonic()
     if (this.#blocking === exchange) this.#blocking = undefined
     const socket = this.#socket

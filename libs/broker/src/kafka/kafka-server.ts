@@ -2,9 +2,16 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { AccessControl } from '@sluice/access'
-import { type Clock, messageOf } from '@sluice/foundation'
+import { type Clock, messageOf, noteLimitReached } from '@sluice/foundation'
 import type { KafkaAddress } from '@sluice/metadata'
-import { type Certificates, detectTls, isPublicHost } from '@sluice/service'
+import {
+  type BudgetHolder,
+  type Certificates,
+  connectionBudget,
+  detectTls,
+  isPublicHost,
+  sentBytesOf,
+} from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
 import { drainProducers } from './forwarding/drain-producers.js'
@@ -15,7 +22,6 @@ import { PendingLogins } from './pending-logins.js'
 import { RequestMemory } from './request-memory.js'
 import type { RequestRouter } from './request-router.js'
 import { ResponseMemory } from './response-memory.js'
-import { sentBytesOf } from './sent-bytes.js'
 
 interface Parts {
   readonly config: Pick<BrokerConfig, 'kafka' | 'advertisedHost' | 'credentials'>
@@ -122,10 +128,7 @@ export class KafkaServer {
 
   #accept(plain: Socket, listener: string, isGuarded: boolean): void {
     const { config, control, logger } = this.#parts
-    const obstacle =
-      this.#connections.size + this.#silent.size - this.#logins.count >= CONNECTIONS_MAX
-        ? `it has reached its limit of ${CONNECTIONS_MAX} connections`
-        : this.#parts.obstacle()
+    const obstacle = this.#parts.obstacle() ?? this.#admit(plain)
     if (obstacle !== undefined) {
       if (obstacle !== this.#loggedObstacle)
         logger.info({ reason: obstacle }, 'this broker cannot serve Kafka clients at the moment')
@@ -140,6 +143,24 @@ export class KafkaServer {
         this.#serve(plain, isTls ? certificates : undefined, listener, access),
       )
     else this.#serve(plain, certificates, listener, access)
+  }
+
+  /** Counts a new connection, or returns why there is no room for it. */
+  #admit(socket: Socket): string | undefined {
+    const budget = connectionBudget()
+    if (this.#connections.size + this.#silent.size - this.#logins.count >= CONNECTIONS_MAX) {
+      noteLimitReached({
+        name: 'kafka_connections',
+        max: CONNECTIONS_MAX,
+        remedy:
+          'Idle and stalled connections are closed, and if there are none, new ones are rejected. Look for a client that leaks connections.',
+      })
+      if (!budget.evict((holder) => holder instanceof KafkaConnection || holder instanceof SilentConnection))
+        return `it has reached its limit of ${CONNECTIONS_MAX} connections`
+    }
+    return budget.admit(socket, new SilentConnection(socket))
+      ? undefined
+      : 'its limit of open files allows no more connections'
   }
 
   /** Until then, the connection has the same budget and timeouts as one that is being served. */
@@ -185,5 +206,22 @@ export class KafkaServer {
       onRejected: this.#onRejected,
     })
     this.#connections.add(connection)
+    connectionBudget().handOver(plain, connection)
+  }
+}
+
+/** A connection whose first byte has not arrived. */
+class SilentConnection implements BudgetHolder {
+  readonly state = 'idle'
+  readonly transferredBytes = 0
+  readonly servedMark = 0
+  readonly #socket: Socket
+
+  constructor(socket: Socket) {
+    this.#socket = socket
+  }
+
+  evict(): void {
+    this.#socket.destroy()
   }
 }

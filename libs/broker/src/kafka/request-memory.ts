@@ -1,13 +1,14 @@
-import { systemClock } from '@sluice/foundation'
+import { noteLimitReached } from '@sluice/foundation'
+import { type BudgetHolder, ProgressWatch } from '@sluice/service'
 import { type Holder, Usage } from './usage.js'
 
-export interface MemoryHolder extends Holder {
+export interface MemoryHolder extends Holder, BudgetHolder {
+  /** The bytes of an incomplete request that have not been read yet. */
+  readonly missingBytes: number
   /** Called when the connection may read again. */
   resume(): void
 }
 
-/** How long the oldest holder may keep the others from reading. */
-const STALL_MS = 10_000
 /** A connection that holds fewer bytes may always read, so that heavy producers do not delay heartbeats and fetches. */
 const EXEMPT_BYTES = 16 * 1024
 
@@ -15,6 +16,9 @@ const EXEMPT_BYTES = 16 * 1024
  * Bounds the request bytes of all connections together. Above the limit, only one of the connections that hold many bytes
  * may read: the one that has held them the longest. It can therefore complete its request, even if all the memory is in
  * incomplete ones. The largest tenant's bytes do not count against other tenants, so it cannot stall them.
+ *
+ * While that connection completes no request, the others can complete theirs in a reserve of the same size as the limit.
+ * The newest go first, because the older ones may all be about to stall. Stalled connections are closed.
  */
 export class RequestMemory {
   readonly #bytesMax: number
@@ -22,7 +26,12 @@ export class RequestMemory {
   /** The holders that are not exempt, in the order in which they got their bytes. */
   readonly #heavy = new Set<MemoryHolder>()
   readonly #paused = new Set<MemoryHolder>()
-  #stall: NodeJS.Timeout | undefined
+  /** Each holder's part of the reserve. */
+  readonly #reserved = new Usage()
+  readonly #watch = new ProgressWatch(() => this.#tick())
+  /** The oldest holder at the latest tick, unless it has completed a request since. */
+  #slowOldest: MemoryHolder | undefined
+  #isReserveOpen = false
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
@@ -34,24 +43,26 @@ export class RequestMemory {
 
   /** Records that a request has ended, or with `Infinity`, that the connection has closed. */
   release(holder: MemoryHolder, bytes: number): void {
+    if (holder === this.#slowOldest) {
+      this.#slowOldest = undefined
+      if (bytes !== Infinity) this.#isReserveOpen = false
+    }
     const wasOldest = this.#paused.size > 0 && this.#oldest() === holder
-    this.#heavy.delete(holder)
+    const wasHeavy = this.#heavy.delete(holder)
     this.#change(holder, -bytes)
+    const freesReserve = wasHeavy && !this.#heavy.has(holder) && this.#reserved.heldBy(holder) > 0
+    if (freesReserve) this.#reserved.add(holder, -Infinity)
     if (this.#paused.size === 0) return
-    if (wasOldest || this.#held.total <= this.#bytesMax || this.#hasRoomBesideLargest(holder))
-      this.#resume([...this.#paused].filter((one) => wasOldest || this.#mayRead(one)))
-    else if (!this.#heavy.has(holder) && this.#paused.has(holder)) this.#resume([holder])
+    if (wasOldest || freesReserve || this.#held.total <= this.#bytesMax || this.#hasRoomBesideLargest(holder))
+      this.#resumeSome()
+    else if (!this.#heavy.has(holder) && this.#paused.delete(holder)) holder.resume()
   }
 
   /** Returns whether a connection may read more. If not, its `resume` is called later. */
   mayRead(holder: MemoryHolder): boolean {
     if (this.#mayRead(holder)) return true
     this.#paused.add(holder)
-    this.#stall ??= systemClock
-      .setTimeout(() => {
-        this.#oldest()?.reject('The connection stalled while other clients were waiting for request memory.')
-      }, STALL_MS)
-      .unref()
+    this.#watch.start()
     return false
   }
 
@@ -60,7 +71,8 @@ export class RequestMemory {
       this.#held.total <= this.#bytesMax ||
       !this.#heavy.has(holder) ||
       this.#oldest() === holder ||
-      this.#hasRoomBesideLargest(holder)
+      this.#hasRoomBesideLargest(holder) ||
+      this.#reserveFor(holder)
     )
   }
 
@@ -69,17 +81,47 @@ export class RequestMemory {
     return tenant !== largest.tenant && this.#held.total - largest.amount <= this.#bytesMax
   }
 
+  /** Reserves the memory for a whole request. It gets at most half of what is free, which leaves room for smaller ones. */
+  #reserveFor(holder: MemoryHolder): boolean {
+    const { missingBytes } = holder
+    if (missingBytes === 0) return false
+    const neededBytes = this.#held.heldBy(holder) + missingBytes
+    const ownBytes = this.#reserved.heldBy(holder)
+    if (neededBytes <= ownBytes) return true
+    if (!this.#isReserveOpen || neededBytes > (this.#bytesMax - this.#reserved.total + ownBytes) / 2)
+      return false
+    this.#reserved.add(holder, neededBytes - ownBytes)
+    return true
+  }
+
   #change(holder: MemoryHolder, bytes: number): void {
     if (this.#held.add(holder, bytes) >= EXEMPT_BYTES) this.#heavy.add(holder)
   }
 
-  #resume(holders: readonly MemoryHolder[]): void {
-    for (const holder of holders) this.#paused.delete(holder)
-    if (this.#paused.size === 0) {
-      systemClock.clearTimeout(this.#stall)
-      this.#stall = undefined
-    }
-    for (const holder of holders) holder.resume()
+  #resumeSome(): void {
+    const paused = this.#isReserveOpen ? [...this.#paused].reverse() : [...this.#paused]
+    for (const holder of paused) if (this.#mayRead(holder) && this.#paused.delete(holder)) holder.resume()
+  }
+
+  #tick(): boolean {
+    const isShort = (): boolean => this.#held.total > this.#bytesMax
+    for (const holder of this.#heavy) this.#watch.sample(holder)
+    const oldest = this.#oldest()
+    if (oldest !== undefined && oldest === this.#slowOldest) this.#isReserveOpen = true
+    this.#slowOldest = oldest
+    if (this.#isReserveOpen && this.#paused.size > 0)
+      noteLimitReached({
+        name: 'kafka_request_bytes',
+        max: this.#bytesMax,
+        remedy:
+          'Large Kafka requests wait for memory. Look for a producer that is on a slow link, or that stalls.',
+        onlyDelays: true,
+      })
+    for (const holder of [...this.#heavy].filter((one) => this.#watch.hasStalled(one)))
+      if (isShort())
+        holder.evict('The connection stalled while other clients were waiting for request memory.')
+    this.#resumeSome()
+    return isShort()
   }
 
   #oldest(): MemoryHolder | undefined {

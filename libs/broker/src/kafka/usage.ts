@@ -34,6 +34,10 @@ export class Usage<Connection extends Holder = Holder> {
     return share.amount
   }
 
+  heldBy(holder: Connection): number {
+    return this.#holders.get(holder)?.amount ?? 0
+  }
+
   amountOf(tenant: string): number {
     return this.#tenants.get(tenant) ?? 0
   }

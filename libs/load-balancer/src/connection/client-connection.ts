@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { arrivalsSeen, type ByteBudget, messageOf, noteActivity, noteLimitReached } from '@sluice/foundation'
-import type { Confirmations } from '@sluice/service'
+import { arrivalsSeen, messageOf, noteActivity, noteLimitReached } from '@sluice/foundation'
+import type { BudgetHolder, ClientState, Confirmations } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import type { Manager } from '../managers/manager.js'
 import type { Reply } from '../managers/response.js'
@@ -11,7 +11,6 @@ import { ClientSocket, CloseCode } from './client-socket.js'
 import { FrameRequest, type FrameRequestParts, failureFrame, managersOf } from './frame-request.js'
 
 export interface ConnectionParts extends FrameRequestParts {
-  readonly budget: ByteBudget
   readonly undelivered: Pick<Undelivered, 'add'>
   readonly confirmations: Pick<Confirmations<Uint8Array>, 'writing'>
   readonly stopping: () => boolean
@@ -32,7 +31,7 @@ const RECEIPTS_MAX = 64
  * Serves the requests that one client pipelines over its WebSocket connection. Each is forwarded to a manager like an
  * HTTP request, and its response is sent as soon as it arrives, in any order.
  */
-export class ClientConnection {
+export class ClientConnection implements BudgetHolder {
   readonly #parts: ConnectionParts
   readonly #socket: ClientSocket
   readonly #transport: Socket
@@ -52,6 +51,23 @@ export class ClientConnection {
     webSocket.once('close', () => {
       for (const request of this.#open.values()) request.cancel()
     })
+  }
+
+  get state(): ClientState {
+    const { state } = this.#socket
+    return state === 'idle' && this.#open.size > 0 ? 'waiting' : state
+  }
+
+  get transferredBytes(): number {
+    return this.#socket.transferredBytes
+  }
+
+  get servedMark(): number {
+    return this.#socket.servedMark
+  }
+
+  evict(reason: string): void {
+    this.#socket.evict(reason)
   }
 
   ping(): void {
@@ -145,7 +161,11 @@ export class ClientConnection {
 }
 
 function tooManyRequests(): BrokerError {
-  noteLimitReached({ name: 'requests_per_connection', max: REQUESTS_MAX, remedy: 'Further requests on that connection fail with OVERLOADED. Let the client send fewer at once.' })
+  noteLimitReached({
+    name: 'requests_per_connection',
+    max: REQUESTS_MAX,
+    remedy: 'Further requests on that connection fail with OVERLOADED. Let the client send fewer at once.',
+  })
   const message = `${REQUESTS_MAX} requests are already in flight on this connection; retry later`
   return new BrokerError('OVERLOADED', message, { component: 'load-balancer' })
 }

@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { authorizationOf, CONNECTION } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { noteLimitReached, systemClock } from '@sluice/foundation'
-import { responseOn } from '@sluice/service'
+import { connectionBudget, responseOn } from '@sluice/service'
 import { WebSocketServer } from 'ws'
 import type { ClientAccess } from '../managers/client-access.js'
 import { type Exchange, respondWithFailure } from '../forwarding/exchange.js'
@@ -69,7 +69,13 @@ export class ClientConnections {
       )
     if (this.#isClosed) throw new BrokerError('SHUTTING_DOWN', 'the load balancer is stopping')
     if (this.#open.size >= CONNECTIONS_MAX) {
-      noteLimitReached({ name: 'client_connections', max: CONNECTIONS_MAX, remedy: 'Further clients use HTTP, which is slower. Share one client in each process, or add a load balancer.', onlyDelays: true })
+      noteLimitReached({
+        name: 'client_connections',
+        max: CONNECTIONS_MAX,
+        remedy:
+          'Further clients use HTTP, which is slower. Share one client in each process, or add a load balancer.',
+        onlyDelays: true,
+      })
       throw new BrokerError(
         'OVERLOADED',
         `${CONNECTIONS_MAX} clients are already connected to this load balancer; use HTTP`,
@@ -81,6 +87,7 @@ export class ClientConnections {
     response.detachSocket(socket)
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       const connection = new ClientConnection(this.#parts, { webSocket, socket, authorization })
+      connectionBudget().handOver(socket, connection)
       this.#open.add(connection)
       webSocket.once('close', () => this.#open.delete(connection))
     })

@@ -1,8 +1,9 @@
 import type { Socket } from 'node:net'
 import { encodeServerMessage, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
-import { type ByteBudget, type Clock, systemClock } from '@sluice/foundation'
+import { type Clock, systemClock } from '@sluice/foundation'
+import { type BudgetHolder, type ClientState, transferredBytesOf } from '@sluice/service'
 import type { WebSocket } from 'ws'
-import { overBudget } from '../forwarding/body-budget.js'
+import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
 
 /** RFC 6455 §7.4. */
@@ -28,7 +29,7 @@ const REASON_BYTES_MAX = 123
 
 interface ClientSocketParts {
   /** Incomplete messages count against it. */
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
   readonly clock: Pick<Clock, 'monotonic'>
   /** Called with the request id of each response that is dropped, because the connection has closed. */
   readonly onUnsent: (id: number) => void
@@ -38,7 +39,9 @@ interface ClientSocketParts {
  * The WebSocket of one client. It batches the responses of one turn of the event loop, and bounds the memory that a
  * client can occupy by sending or reading slowly.
  */
-export class ClientSocket {
+export class ClientSocket implements BudgetHolder {
+  /** The number of complete messages, and 1 for the handshake. */
+  servedMark = 1
   readonly #webSocket: WebSocket
   readonly #socket: Socket
   readonly #parts: ClientSocketParts
@@ -65,6 +68,7 @@ export class ClientSocket {
       // The message's requests now count against the budget themselves.
       this.#releaseBudget()
       this.#pingCount = 0
+      this.servedMark++
     })
     webSocket.on('ping', ({ length }) => {
       this.#partialBytes -= length + CONTROL_HEADER_BYTES
@@ -84,6 +88,22 @@ export class ClientSocket {
 
   get isOpen(): boolean {
     return this.#webSocket.readyState === this.#webSocket.OPEN
+  }
+
+  /** The state of the transport. It does not know the requests in flight. */
+  get state(): ClientState {
+    if (this.#partialBytes > 0 || this.#socket.writableLength > 0) return 'transferring'
+    return this.#queue.length > 0 ? 'waiting' : 'idle'
+  }
+
+  get transferredBytes(): number {
+    return transferredBytesOf(this.#socket)
+  }
+
+  evict(reason: string): void {
+    this.#releaseBudget()
+    this.close(CloseCode.OVERLOADED, reason)
+    this.#socket.destroy()
   }
 
   /** @param onWritten the callback of the socket's write, which is never called if the frame is dropped */
@@ -147,8 +167,8 @@ export class ClientSocket {
     this.#reportProgress()
     if (this.#partialBytes <= SMALL_BODY_BYTES) return
     const { budget } = this.#parts
-    if (budget.take(this.#partialBytes)) this.#countedBytes = this.#partialBytes
-    else this.close(CloseCode.OVERLOADED, overBudget(budget).message)
+    if (budget.take(this.#partialBytes, this)) this.#countedBytes = this.#partialBytes
+    else this.close(CloseCode.OVERLOADED, budget.rejection().message)
   }
 
   /** Shows the client that the connection is alive. On a slow link, its own ping waits behind its message. */
@@ -160,6 +180,8 @@ export class ClientSocket {
   }
 
   #releaseBudget(): void {
+    if (this.#countedBytes === 0) return
+    this.#parts.budget.endUpload(this)
     this.#parts.budget.release(this.#countedBytes)
     this.#countedBytes = 0
   }

@@ -8,9 +8,9 @@ import {
   splitBinaryBody,
 } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { ByteBudget, Clock } from '@sluice/foundation'
+import type { Clock } from '@sluice/foundation'
 import { failureResponse, type RequestCounts, type TracedStep, type Tracing } from '@sluice/service'
-import { overBudget } from '../forwarding/body-budget.js'
+import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
 import type { ForwardedRequest } from '../forwarding/forwarded-request.js'
 import type { Forwarder } from '../forwarding/forwarder.js'
@@ -25,7 +25,7 @@ import { BULK_BYTES } from '../forwarding/upstream-request.js'
 export interface FrameRequestParts {
   readonly forwarder: Pick<Forwarder, 'open' | 'ended'>
   readonly managers: Readonly<Record<RouteRule['managers'], ManagerGroup>>
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
   readonly requestIds: RequestIds
   readonly requests: RequestCounts
   readonly clock: Clock
@@ -82,7 +82,7 @@ export class FrameRequest {
     const rule = this.#rule
     try {
       if (body.length > SMALL_BODY_BYTES) {
-        if (!budget.take(body.length)) throw overBudget(budget)
+        if (!budget.take(body.length)) throw budget.rejection()
         this.#countedBytes = body.length
       }
       if (tracing !== undefined && rule.relayed)
@@ -161,7 +161,7 @@ export class FrameRequest {
   #end(status: number | undefined): void {
     const { forwarder, budget, clock } = this.#parts
     if (this.#forwarded !== undefined) forwarder.ended(this.#forwarded)
-    budget.release(this.#countedBytes)
+    if (this.#countedBytes > 0) budget.release(this.#countedBytes)
     const seconds = (clock.monotonic() - this.#startedMs) / 1000
     if (status === undefined) this.#counts.abandoned.observe(seconds)
     else this.#counts.responded(status, seconds)

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Readable } from 'node:stream'
 import { BrokerError } from '@sluice/domain'
-import type { ByteBudget } from '@sluice/foundation'
-import { overBudget } from './body-budget.js'
+import { type BudgetHolder, type ClientState, transferredBytesOf } from '@sluice/service'
+import type { BodyBudget } from './body-budget.js'
 
 /** Called once, unless the client disconnects first. */
 export type BodyDone = (error: BrokerError | undefined, body: Buffer | null) => void
@@ -14,7 +14,7 @@ export interface BodyUploadParts {
   /** The request itself, or its decompressor. */
   readonly source: Readable
   readonly bodyBytesMax: number
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
   readonly done: BodyDone
 }
 
@@ -22,7 +22,8 @@ export interface BodyUploadParts {
 export const SMALL_BODY_BYTES = 64 * 1024
 
 /** Buffers one request body as it arrives, and enforces the size limit and the memory budget. */
-export class BodyUpload {
+export class BodyUpload implements BudgetHolder {
+  readonly servedMark = 0
   readonly #parts: BodyUploadParts
   #chunks: Buffer[] = []
   #sizeBytes = 0
@@ -31,6 +32,18 @@ export class BodyUpload {
 
   constructor(parts: BodyUploadParts) {
     this.#parts = parts
+  }
+
+  get state(): ClientState {
+    return this.#parts.request.complete ? 'waiting' : 'transferring'
+  }
+
+  get transferredBytes(): number {
+    return transferredBytesOf(this.#parts.request.socket)
+  }
+
+  evict(reason: string): void {
+    this.#reject(new BrokerError('REQUEST_TIMEOUT', reason))
   }
 
   start(): void {
@@ -66,6 +79,7 @@ export class BodyUpload {
   #end(): void {
     if (this.#isOver) return
     this.#isOver = true
+    if (this.#countedBytes > 0) this.#parts.budget.endUpload(this)
     const [first] = this.#chunks
     const isWhole = first !== undefined && this.#chunks.length === 1
     this.#parts.done(undefined, isWhole ? first : Buffer.concat(this.#chunks, this.#sizeBytes))
@@ -76,6 +90,7 @@ export class BodyUpload {
     if (this.#isOver) return
     this.#isOver = true
     this.#chunks = []
+    this.#release()
     const { request, source, done } = this.#parts
     if (source !== request) {
       request.unpipe().resume()
@@ -85,14 +100,31 @@ export class BodyUpload {
   }
 
   #count(): BrokerError | undefined {
-    const { bodyBytesMax, budget, response } = this.#parts
+    const { bodyBytesMax, budget, request, response } = this.#parts
     if (this.#sizeBytes > bodyBytesMax) return tooLarge(bodyBytesMax)
     if (this.#sizeBytes <= SMALL_BODY_BYTES) return undefined
     const moreBytes = this.#sizeBytes - this.#countedBytes
-    if (!budget.take(moreBytes)) return overBudget(budget)
-    if (this.#countedBytes === 0) response.once('close', () => budget.release(this.#countedBytes))
+    if (!budget.take(moreBytes, this)) return budget.rejection()
+    if (this.#countedBytes === 0) {
+      // The response to a pipelined request does not close with its connection.
+      const release = (): void => {
+        this.#isOver = true
+        this.#release()
+        socket.off('close', release)
+      }
+      const { socket } = request
+      response.once('close', release)
+      if (response.socket === null) socket.once('close', release)
+    }
     this.#countedBytes += moreBytes
     return undefined
+  }
+
+  #release(): void {
+    const { budget } = this.#parts
+    budget.endUpload(this)
+    budget.release(this.#countedBytes)
+    this.#countedBytes = 0
   }
 }
 

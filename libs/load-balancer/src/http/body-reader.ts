@@ -3,8 +3,7 @@ import type { Transform } from 'node:stream'
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib'
 import { authorizationOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import type { ByteBudget } from '@sluice/foundation'
-import { overBudget } from '../forwarding/body-budget.js'
+import type { BodyBudget } from '../forwarding/body-budget.js'
 import { type BodyDone, BodyUpload, SMALL_BODY_BYTES, tooLarge } from '../forwarding/body-upload.js'
 import type { ClientAccess } from '../managers/client-access.js'
 
@@ -17,7 +16,7 @@ const UNPACKERS: ReadonlyMap<string, () => Transform> = new Map<string, () => Tr
 
 interface BodyReaderParts {
   readonly bodyBytesMax: number
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
   readonly access: Pick<ClientAccess, 'authenticate'>
 }
 
@@ -27,7 +26,7 @@ interface BodyReaderParts {
  */
 export class BodyReader {
   readonly #bodyBytesMax: number
-  readonly #budget: ByteBudget
+  readonly #budget: BodyBudget
   readonly #access: BodyReaderParts['access']
 
   constructor({ bodyBytesMax, budget, access }: BodyReaderParts) {
@@ -83,8 +82,8 @@ export class BodyReader {
         `content-encoding ${encoding} is not supported; use one of ${[...UNPACKERS.keys()].join(', ')}`,
       )
     if (announcedBytes > this.#bodyBytesMax) return tooLarge(this.#bodyBytesMax)
-    const isOver = announcedBytes > SMALL_BODY_BYTES && !this.#budget.hasRoom(announcedBytes)
-    return isOver ? overBudget(this.#budget) : undefined
+    const isOver = announcedBytes > SMALL_BODY_BYTES && !this.#budget.makeRoom(announcedBytes)
+    return isOver ? this.#budget.rejection() : undefined
   }
 }
 

@@ -2,24 +2,27 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { API, authorizationOf, CONNECTION, OPERATIONS, PROBLEMS, type ResponseOf } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Admission, type ByteBudget, invariant, noteActivity, TurnBudget } from '@sluice/foundation'
+import { type Admission, invariant, noteActivity, TurnBudget } from '@sluice/foundation'
 import {
   type BrowserGuard,
+  connectionBudget,
   createHttpService,
   limitOperations,
   type Metrics,
   responseOn,
   serve,
+  tooManyConnections,
 } from '@sluice/service'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Logger } from 'pino'
 import { BodyReader } from './body-reader.js'
 import type { ClientAccess } from '../managers/client-access.js'
 import type { ClientConnections } from '../connection/client-connections.js'
+import type { BodyBudget } from '../forwarding/body-budget.js'
 import { askToReconnect, stopsEventSource } from '../forwarding/event-source.js'
 import { type Exchange, hasLeft, respondWithFailure } from '../forwarding/exchange.js'
 import { forwardInTurn } from '../forwarding/forward-in-turn.js'
-import type { Forwarder } from '../forwarding/forwarder.js'
+import { asksToWait, type Forwarder } from '../forwarding/forwarder.js'
 import type { ManagerGroup } from '../managers/manager-group.js'
 import { servePages } from '../pages.js'
 import { givenRequestId, type RequestIds } from '../forwarding/request-id.js'
@@ -49,7 +52,7 @@ export interface HttpParts {
   readonly servesTls: ScrapeParts['servesTls']
   readonly requestIds: RequestIds
   readonly bodyBytesMax: number
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
   readonly idleTimeoutMs: number
   readonly stopping: () => boolean
 }
@@ -131,7 +134,13 @@ function addRoutes(
 function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exchange, 'body'>) => void {
   const { forwarder, streams, writeManagers, readManagers, logger, metrics } = parts
   const bodies = new BodyReader(parts)
-  const reject = (rule: RouteRule, incoming: Omit<Exchange, 'body'>, error: unknown): void => {
+  const sockets = connectionBudget()
+  const reject = (
+    rule: RouteRule,
+    incoming: Omit<Exchange, 'body'>,
+    error: unknown,
+    closes = false,
+  ): void => {
     if (!(error instanceof BrokerError))
       logger.error({ err: error, requestId: incoming.id }, 'a request failed with an internal error')
     const failure =
@@ -142,7 +151,7 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
     counts.responded(PROBLEMS[failure.code].status, 0)
     counts.failedWith(failure.code)
     // Close the connection if the client's upload has stalled.
-    respondWithFailure(incoming, failure, { closes: failure.code === 'REQUEST_TIMEOUT' })
+    respondWithFailure(incoming, failure, { closes: closes || failure.code === 'REQUEST_TIMEOUT' })
   }
   const read = (rule: RouteRule, incoming: Omit<Exchange, 'body'>): void =>
     bodies.read(incoming.request, incoming.response, (rejection, body) => {
@@ -151,7 +160,13 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
         const group = rule.managers === 'write' ? writeManagers : readManagers
         const { request, response, id, topic } = incoming
         const exchange = { request, response, id, topic, body }
-        if (rule.isStream) streams.forward(group, exchange)
+        if (
+          sockets.spareCount > 0 &&
+          (rule.isStream || asksToWait(rule, exchange)) &&
+          !sockets.mayStay(request.socket)
+        )
+          reject(rule, incoming, tooManyConnections(), true)
+        else if (rule.isStream) streams.forward(group, exchange)
         else if (rule.isCommonPath) forwarder.forward(rule, group, exchange)
         else
           forwardInTurn(parts, rule, group, exchange).catch(
@@ -163,6 +178,10 @@ function createResponder(parts: HttpParts): (rule: RouteRule, exchange: Omit<Exc
     })
   const reads = new TurnBudget(WAITABLE_READS_PER_TURN)
   return (rule, incoming) => {
+    if (sockets.spareCount > 0 && !sockets.mayWork(incoming.request.socket)) {
+      reject(rule, incoming, tooManyConnections(), true)
+      return
+    }
     const waiting = rule.isCommonPath || rule.isStream ? undefined : reads.spend(1)
     if (waiting === undefined) read(rule, incoming)
     else void waiting.then(() => hasLeft(incoming) || read(rule, incoming))
@@ -235,6 +254,7 @@ function serveWebSockets(app: FastifyInstance, parts: HttpParts): void {
     }
     try {
       browsers.check(request, path)
+      if (!connectionBudget().mayStay(socket)) throw tooManyConnections()
       if (path === CONNECTION.path) connections.accept(exchange, head).catch(reject)
       else streams.connect(readManagers, exchange, head)
     } catch (error) {

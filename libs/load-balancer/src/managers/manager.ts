@@ -1,12 +1,23 @@
 import type { SecureContext } from 'node:tls'
 import { buildConnector, type Dispatcher, Pool } from 'undici'
-import { arrivalsSeen, delay, endedWithin, messageOf, noteLimitReached, sharedInterval, systemClock, systemRandom, TurnoverList } from '@sluice/foundation'
+import {
+  arrivalsSeen,
+  delay,
+  endedWithin,
+  messageOf,
+  noteLimitReached,
+  sharedInterval,
+  systemClock,
+  systemRandom,
+  TurnoverList,
+} from '@sluice/foundation'
 import { type HttpMethod, ManagerHeader, type RelayedRequest, toBrokerError } from '@sluice/contracts'
 import { type ClusterView, type ManagerHealth, RelayLink, type RelayLinkOptions } from '@sluice/relay'
 import { managerPass, OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { HttpAttempt } from './attempt.js'
 import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
+import { countedConnector } from './outgoing-connection.js'
 import type { UpstreamFailure } from './upstream-failure.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
@@ -157,11 +168,12 @@ export class Manager {
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')
     this.#ownRequests = new Pool(this.#origin, { ...secureConnector(this.#tls, limits.connectTimeoutMs) })
+    const connect = secure?.connect ?? buildConnector({ timeout: limits.connectTimeoutMs })
     const forwarding = {
       connections: limits.connectionsMax,
       pipelining: 1,
-      connectTimeout: limits.connectTimeoutMs,
       ...secure,
+      connect: countedConnector(connect, { isLasting: false }),
       keepAliveTimeout: 30_000,
       // `ForwardedRequest` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
@@ -170,8 +182,8 @@ export class Manager {
     const pool = (): Pool => new Pool(this.#origin, forwarding)
     this.#pools = { common: pool(), polling: pool(), watching: pool(), verdict: pool(), other: pool() }
     this.#streams = new Pool(this.#origin, {
-      connectTimeout: limits.connectTimeoutMs,
       ...secure,
+      connect: countedConnector(connect, { isLasting: true }),
       headersTimeout: STREAM_BEGINS_MS,
       bodyTimeout: STREAM_SILENT_MS,
     })
@@ -243,12 +255,16 @@ export class Manager {
     kind: RequestKind,
   ): void {
     const pool = this.#pools[kind]
-    const hasRoom = pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
+    const hasRoom = pool.dispatch(
+      { method, path, body, headers: this.#withPass(headers), reset: false },
+      attempt,
+    )
     if (hasRoom || pool.stats.size <= this.#limits.connectionsMax) return
     noteLimitReached({
       name: 'manager_connections',
       max: this.#limits.connectionsMax,
-      remedy: 'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
+      remedy:
+        'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
       onlyDelays: true,
     })
   }
@@ -481,7 +497,10 @@ function secureContextOf(tls: ClusterTls): SecureContext | undefined {
 }
 
 /** Uses the current certificate for each new connection. Returns `undefined` without mutual TLS. */
-function secureConnector(tls: ClusterTls, timeout: number): Pool.Options | undefined {
+function secureConnector(
+  tls: ClusterTls,
+  timeout: number,
+): { readonly allowH2: false; readonly connect: buildConnector.connector } | undefined {
   if (tls?.isMutual !== true) return undefined
   return {
     // Managers speak only HTTP/1.1. A pool that may use HTTP/2 would hold its requests until a first connection is open.

@@ -2,6 +2,7 @@ import { type IncomingMessage, request as sendRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import { connect as connectSecurely, type SecureContext } from 'node:tls'
 import { systemClock } from '@sluice/foundation'
+import { takeConnection } from './outgoing-connection.js'
 
 export type UpgradeResponse =
   | {
@@ -24,6 +25,7 @@ export function requestUpgrade(
   return new Promise((resolve, reject) => {
     const { hostname, port } = url
     const host = hostname.replace(/^\[(.+)\]$/, '$1')
+    const release = takeConnection({ isLasting: true })
     const upstream = sendRequest(url, {
       headers,
       signal,
@@ -31,6 +33,8 @@ export function requestUpgrade(
         ? { agent: false }
         : { createConnection: () => connectSecurely({ host, port: Number(port), secureContext }) }),
     })
+    let isUpgraded = false
+    upstream.once('close', () => isUpgraded || release())
     const timer = systemClock.setTimeout(
       () => upstream.destroy(new Error(`no response to the WebSocket upgrade within ${UPGRADE_MS} ms`)),
       UPGRADE_MS,
@@ -43,7 +47,8 @@ export function requestUpgrade(
     })
     upstream.once('upgrade', (response, socket, head) => {
       systemClock.clearTimeout(timer)
-      socket.on('error', () => socket.destroy())
+      isUpgraded = true
+      socket.on('error', () => socket.destroy()).once('close', release)
       resolve({ kind: 'upgraded', response, socket, head })
     })
     upstream.end()

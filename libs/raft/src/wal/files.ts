@@ -1,6 +1,7 @@
 import { constants, write, writeSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename, statfs, unlink } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
+import { withFreeDescriptor } from '@sluice/foundation'
 import { type DirectoryLock, lockDirectory } from './lock.js'
 
 export interface WalFile {
@@ -170,7 +171,7 @@ class LinuxFile extends NodeFile {
 const CREATE = constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC
 
 async function syncDirectory(directory: string): Promise<void> {
-  const handle = await open(directory, constants.O_RDONLY)
+  const handle = await withFreeDescriptor(() => open(directory, constants.O_RDONLY))
   try {
     await handle.sync()
   } finally {
@@ -188,9 +189,11 @@ export const nodeFiles: WalDisk = {
     for (let made = resolve(directory); made.length >= top.length; made = dirname(made))
       await syncDirectory(dirname(made))
   },
-  list: (directory) => readdir(directory),
+  list: (directory) => withFreeDescriptor(() => readdir(directory)),
   async open(path, mode) {
-    const handle = await open(path, mode === 'create' ? CREATE : constants.O_RDWR, 0o600)
+    const handle = await withFreeDescriptor(() =>
+      open(path, mode === 'create' ? CREATE : constants.O_RDWR, 0o600),
+    )
     return process.platform === 'linux' ? new LinuxFile(handle) : new NodeFile(handle)
   },
   rename: (from, to) => rename(from, to),

@@ -51,7 +51,7 @@ test('idle connections of the client library make room, but one with a long poll
   const [poll] = await world.received(1)
   const idle = await world.connect()
   for (let count = 0; count < 1.5 * MAX; count++) await eventually(() => world.connect())
-  expect(await idle.closed).toMatchObject({ code: 1013 })
+  expect(await idle.closed).toBe(1013)
   poll!.release()
   expect(await polled).toMatchObject({ status: 200 })
 })
@@ -59,7 +59,7 @@ test('idle connections of the client library make room, but one with a long poll
 test('when long polls have all connections, a further one is rejected, but publishes and health checks are served', async () => {
   for (let count = 1; count <= MAX; count++) {
     open(requestText('/consumer/consume', POLL))
-    await world.received(count).catch(() => undefined)
+    await world.received(count)
   }
   expect(await send('/consumer/consume', POLL)).toMatch(/^HTTP\/1\.1 503 [^]*limit of connections/)
   expect(await send('/producer/produce', {})).toMatch(/^HTTP\/1\.1 20/)

@@ -68,7 +68,7 @@ async function durationOf(work: () => Promise<unknown>): Promise<number> {
 
 function produceRequest(value: string) {
   const records = encodeRecordBatch({
-    records: [{ key: null, value: Buffer.from(value), timestamp: Date.now() }],
+    records: [{ key: null, value: Buffer.from(value), timestamp: Date.now(), headers: [] }],
   })
   return { acks: -1, topicData: [{ name: topic, partitionData: [{ records }] }] }
 }

@@ -168,12 +168,12 @@ export class Manager {
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')
     this.#ownRequests = new Pool(this.#origin, { ...secureConnector(this.#tls, limits.connectTimeoutMs) })
-    const connect = secure?.connect ?? buildConnector({ timeout: limits.connectTimeoutMs })
+    const connector = secure?.connect ?? buildConnector({ timeout: limits.connectTimeoutMs })
     const forwarding = {
       connections: limits.connectionsMax,
       pipelining: 1,
       ...secure,
-      connect: countedConnector(connect, { isLasting: false }),
+      connect: countedConnector(connector, { isLasting: false }),
       keepAliveTimeout: 30_000,
       // `ForwardedRequest` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
@@ -183,7 +183,7 @@ export class Manager {
     this.#pools = { common: pool(), polling: pool(), watching: pool(), verdict: pool(), other: pool() }
     this.#streams = new Pool(this.#origin, {
       ...secure,
-      connect: countedConnector(connect, { isLasting: true }),
+      connect: countedConnector(connector, { isLasting: true }),
       headersTimeout: STREAM_BEGINS_MS,
       bodyTimeout: STREAM_SILENT_MS,
     })

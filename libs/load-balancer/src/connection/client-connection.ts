@@ -23,7 +23,7 @@ interface Client {
 }
 
 /** In flight per connection, without long polls. Further requests are rejected with OVERLOADED. */
-const REQUESTS_MAX = 1024
+export const REQUESTS_MAX = 1024
 /** The number of consume responses whose messages a late cancellation can still requeue. */
 const RECEIPTS_MAX = 64
 

@@ -13,7 +13,7 @@ interface Parts extends ConnectionParts {
   readonly bodyBytesMax: number
 }
 
-const CONNECTIONS_MAX = 10_000
+export const CONNECTIONS_MAX = 10_000
 /** Clients send larger requests over HTTP. */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 /** Below the idle timeouts of common proxies. */
@@ -37,7 +37,9 @@ export class ClientConnections {
       clientTracking: false,
       handleProtocols: () => CONNECTION.protocol,
     })
-    this.#server.on('headers', (lines) => lines.push(`${CONNECTION.bytesMaxHeader}: ${maxPayload}`))
+    this.#server.on('headers', (lines) =>
+      lines.push(`${CONNECTION.bytesMaxHeader}: ${maxPayload}`, `${CONNECTION.pollsHeader}: 1`),
+    )
     this.#server.on('wsClientError', (error, socket, request) => {
       const failure = new BrokerError(
         'INVALID_REQUEST',

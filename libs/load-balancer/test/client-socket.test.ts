@@ -118,6 +118,15 @@ test('a client that never completes a large message is disconnected, although it
   expect(socket.isOpen).toBe(false)
 })
 
+test('a client stays connected for as long as its large message keeps arriving', async () => {
+  for (let count = 1; count <= 8; count++) {
+    client.send(Buffer.alloc(100_000), { fin: false })
+    await eventually(() => expect(budget.usedBytes).toBeGreaterThanOrEqual(count * 100_000))
+    socket.ping()
+  }
+  expect(socket.isOpen).toBe(true)
+})
+
 test('a client receives pongs while its message arrives slowly', async () => {
   let pongCount = 0
   client.on('pong', () => pongCount++)

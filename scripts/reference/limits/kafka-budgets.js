@@ -134,7 +134,11 @@ const REQUESTS = [
 ]
 
 const CONNECTIONS = [
-  ['Connections', count(ofBroker('kafka-server', 'CONNECTIONS_MAX')), 'The broker accepts no more.'],
+  [
+    'Connections',
+    count(ofBroker('kafka-server', 'CONNECTIONS_MAX')),
+    'A new one replaces an idle or stalled one, or is closed. Open files set [another limit](#requests-in-flight).',
+  ],
   ['Idle time of a connection', time(IDLE_MS), 'The broker closes the connection.'],
   [
     'Wait of a forwarded batch for a leader',

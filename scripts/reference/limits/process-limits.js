@@ -1,6 +1,10 @@
 /** The section of the limits reference about what a process reports with `noteLimitReached()`. */
 import { WAITERS_MAX } from '../../../libs/broker/dist/replica/end-waiters.js'
 import { WATCHED_JOBS_MAX } from '../../../libs/broker/dist/replica/job-watchers.js'
+import {
+  CONNECTIONS_MAX as KAFKA_CONNECTIONS_MAX,
+  REQUEST_BYTES_MAX,
+} from '../../../libs/broker/dist/kafka/kafka-server.js'
 import { LIMIT_REPORTED_MS } from '../../../libs/foundation/dist/index.js'
 import { REQUESTS_MAX } from '../../../libs/load-balancer/dist/connection/client-connection.js'
 import { CONNECTIONS_MAX } from '../../../libs/load-balancer/dist/connection/client-connections.js'
@@ -8,10 +12,33 @@ import { VERDICTS_MAX } from '../../../libs/load-balancer/dist/forwarding/reques
 import { STREAMS_MAX } from '../../../libs/load-balancer/dist/forwarding/stream-forwarder.js'
 import { POLL_SLOTS_MAX } from '../../../libs/read-manager/dist/consume/poll-slots.js'
 import { CALLS_MAX } from '../../../libs/read-manager/dist/jobs/job-polls.js'
+import { FILE_RESERVE } from '../../../libs/service/dist/clients/connection-budget.js'
 
 const FAILS = 'The request fails with `OVERLOADED`.'
 
+const REPLACES =
+  'A new connection replaces an [idle or stalled one](../operating/monitoring.md#idle-and-stalled-clients), or is rejected.'
+
 const ROWS = [
+  [
+    'connections',
+    'Connections per process',
+    `The limit of open files, less ${FILE_RESERVE.share * 100}% or at most ${FILE_RESERVE.filesMax.toLocaleString('en-US')}`,
+    REPLACES,
+  ],
+  ['kafka_connections', 'Kafka connections per broker', KAFKA_CONNECTIONS_MAX, REPLACES],
+  [
+    'body_bytes',
+    'Request bodies above 64 KiB per load balancer',
+    '`LOAD_BALANCER_BODIES_BYTES_MAX`',
+    'Stalled uploads are evicted. If there are none, the request fails with `OVERLOADED`.',
+  ],
+  [
+    'kafka_request_bytes',
+    'Kafka requests per broker',
+    `${REQUEST_BYTES_MAX / 2 ** 20} MiB, and as much again behind a slow upload`,
+    'Large requests wait, and stalled connections are closed.',
+  ],
   [
     'open_requests',
     'Requests in flight per load balancer, without long polls',

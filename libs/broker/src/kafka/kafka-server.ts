@@ -35,8 +35,8 @@ interface Parts {
   readonly logger: Logger
 }
 
-const CONNECTIONS_MAX = 10_000
-const REQUEST_BYTES_MAX = 32 * 1024 * 1024
+export const CONNECTIONS_MAX = 10_000
+export const REQUEST_BYTES_MAX = 32 * 1024 * 1024
 /** Clients reconnect in a loop, so at most one rejection is logged in this many milliseconds. */
 const REPORT_MS = 10_000
 const WILDCARDS = new Set(['0.0.0.0', '::'])

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net'
 import { encodeServerMessage, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
 import { type Clock, systemClock } from '@sluice/foundation'
-import { type BudgetHolder, type ClientState, transferredBytesOf } from '@sluice/service'
+import { type BudgetHolder, type ClientState, PROGRESS_LIMITS, transferredBytesOf } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
@@ -53,6 +53,8 @@ export class ClientSocket implements BudgetHolder {
   /** The part of `#partialBytes` that counts against the memory budget. */
   #countedBytes = 0
   #pingCount = 0
+  /** `#countedBytes` at the latest ping. */
+  #pingedBytes = 0
   /** The monotonic time at which the client was last told that its message is still arriving. */
   #progressMs = -Infinity
 
@@ -115,6 +117,9 @@ export class ClientSocket implements BudgetHolder {
   }
 
   ping(): void {
+    // On a slow link, the client's pong waits behind its message.
+    if (this.#countedBytes - this.#pingedBytes >= PROGRESS_LIMITS.progressBytes) this.#pingCount = 0
+    this.#pingedBytes = this.#countedBytes
     if (this.#pingCount++ >= PINGS_MAX) this.#webSocket.terminate()
     else this.#webSocket.ping()
   }

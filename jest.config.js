@@ -39,6 +39,7 @@ const SANDBOXED = [
   'libs/bullmq/test/event-writer.test.ts',
   'libs/client/test/',
   'libs/foundation/test/',
+  'libs/load-balancer/test/open-files.medium.test.ts',
   'libs/partition/test/duplicate-window.test.ts',
   'libs/partition/test/pair-tree.test.ts',
   'libs/postgres/test/',
@@ -46,6 +47,7 @@ const SANDBOXED = [
   'libs/raft/test/wal/throttle.medium.test.ts',
   'libs/read-manager/test/dead-letter-sweep.test.ts',
   'libs/rpc/test/pending-requests.test.ts',
+  'libs/service/test/connection-budget.test.ts',
   'libs/service/test/relayed-requests.test.ts',
   'libs/service/test/stall-watch.test.ts',
 ]

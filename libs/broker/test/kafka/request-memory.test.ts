@@ -44,7 +44,7 @@ test('a stall closes the oldest heavy connection, and not one with a parked smal
   const [parked, stalled, waiting] = [holderOf(100), holderOf(MIB), holderOf(MIB)]
   stalled.state = 'transferring'
   memory.mayRead(waiting)
-  jest.runAllTimers()
+  jest.advanceTimersByTime(60_000)
   expect([parked, stalled, waiting].map(({ reject }) => reject.mock.calls.length)).toEqual([0, 1, 0])
 })
 

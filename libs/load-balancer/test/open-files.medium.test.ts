@@ -57,8 +57,10 @@ test('idle connections of the client library make room, but one with a long poll
 })
 
 test('when long polls have all connections, a further one is rejected, but publishes and health checks are served', async () => {
+  // The last ones are rejected until the connections of the world's start count as idle.
+  const poll = (): Socket => open(requestText('/consumer/consume', POLL)).once('data', poll)
   for (let count = 1; count <= MAX; count++) {
-    open(requestText('/consumer/consume', POLL))
+    poll()
     await world.received(count)
   }
   expect(await send('/consumer/consume', POLL)).toMatch(/^HTTP\/1\.1 503 [^]*limit of connections/)

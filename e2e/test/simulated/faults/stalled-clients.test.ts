@@ -137,4 +137,8 @@ test('a leak of Kafka connections stays within the open files, and locks no clie
   expect(leaked.filter(({ socket }) => !socket.destroyed).length).toBeLessThan(96)
   await produce(await openKafka(), 'new')
   await produce(idle, 'idle')
+  await eventually(async () => {
+    const overview = await fetch(`${cluster.simulated.url}/overview`)
+    expect(await overview.text()).toContain('a client that leaks connections')
+  }, 20_000)
 })

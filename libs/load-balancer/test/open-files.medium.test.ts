@@ -30,7 +30,7 @@ function open(request = ''): Socket {
 }
 
 function requestText(path: string, body?: object, connection = 'keep-alive'): string {
-  const json = JSON.stringify(body) ?? ''
+  const json = body === undefined ? '' : JSON.stringify(body)
   const head = `host: localhost\r\nconnection: ${connection}\r\ncontent-type: application/json\r\ncontent-length: ${json.length}`
   return `${body === undefined ? 'GET' : 'POST'} ${path} HTTP/1.1\r\n${head}\r\n\r\n${json}`
 }

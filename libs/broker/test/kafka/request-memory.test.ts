@@ -67,7 +67,7 @@ test('the unfinished requests of one tenant do not stall the others, which share
 })
 
 const uploadOf = (bytes: number, missingBytes: number) =>
-  Object.assign(holderOf(bytes), { state: 'transferring' as ClientState, missingBytes })
+  Object.assign(holderOf(bytes), { state: 'transferring', missingBytes })
 
 test('stalled connections are closed together, and only until the others fit', () => {
   const stalled = Array.from({ length: 16 }, () => uploadOf(MIB / 4, 1))

@@ -84,7 +84,9 @@ export class ConnectionBudget {
     this.#measure()
     if (!this.#makeRoom() && (isLasting || this.#count >= this.#max + this.#sparesMax / 2)) return undefined
     this.#count++
-    return () => void this.#count--
+    return () => {
+      this.#count--
+    }
   }
 
   /** Returns whether a request may keep its connection, as a long poll does. A spare one needs room in the budget for that. */

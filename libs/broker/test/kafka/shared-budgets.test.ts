@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect as connectTo, createServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
+import { sentBytesOf } from '@sluice/service'
 import { systemClock } from '@sluice/foundation'
 import { encodeRequest, FETCH, METADATA, readRequestHeader } from '@sluice/kafka-protocol'
 import type { RequestContext } from '../../src/kafka/handler.js'
@@ -9,7 +10,6 @@ import { LOGIN_LIMITS, PendingLogins } from '../../src/kafka/pending-logins.js'
 import { RequestRouter } from '../../src/kafka/request-router.js'
 import { ResponseMemory, UNSENT_LIMITS } from '../../src/kafka/response-memory.js'
 import type { SaslSession } from '../../src/kafka/sasl-session.js'
-import { sentBytesOf } from '../../src/kafka/sent-bytes.js'
 import type { Holder } from '../../src/kafka/usage.js'
 
 const MIB = 1024 * 1024

@@ -2,7 +2,7 @@ import { Socket } from 'node:net'
 import { authorizationOf, CONNECTION } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { noteLimitReached, systemClock } from '@sluice/foundation'
-import { responseOn } from '@sluice/service'
+import { connectionBudget, responseOn } from '@sluice/service'
 import { WebSocketServer } from 'ws'
 import type { ClientAccess } from '../managers/client-access.js'
 import { type Exchange, respondWithFailure } from '../forwarding/exchange.js'
@@ -89,6 +89,7 @@ export class ClientConnections {
     response.detachSocket(socket)
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       const connection = new ClientConnection(this.#parts, { webSocket, socket, authorization })
+      connectionBudget().handOver(socket, connection)
       this.#open.add(connection)
       webSocket.once('close', () => this.#open.delete(connection))
     })

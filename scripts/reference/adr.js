@@ -7,7 +7,7 @@ const FOLDER = new URL('../../docs/internals/adr/', import.meta.url)
 const SUBJECTS = {
   'Raft and replication': [1, 5, 6, 9, 13, 47, 49],
   'Cluster and metadata': [4, 11, 16, 20, 34, 39, 51, 85, 92],
-  'Processes and connections': [2, 18, 22, 27, 67, 94, 95],
+  'Processes and connections': [2, 18, 22, 27, 67, 94, 95, 97],
   'Publishing and deduplication': [10, 12, 17, 38],
   'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86, 90, 91, 93],
   'Jobs and delayed messages': [29, 36, 52, 55, 72, 77, 82, 83, 84, 88],

@@ -5,6 +5,7 @@ import { maximumOf } from '../../libs/broker/dist/limits/limit.js'
 import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
 import { KAFKA_BUDGETS } from './limits/kafka-budgets.js'
 import { QUEUED_REQUESTS } from './limits/queued-requests.js'
+import { RESPONSE_BUDGETS } from './limits/response-budgets.js'
 
 const DEFAULTS = {
   config: readBrokerConfig({ BROKER_DATA_DIR: '.', BROKER_DATABASE_URL: 'postgres://localhost/sluice' }),
@@ -47,7 +48,13 @@ export default async function generate() {
     ].join('\n'),
   )
   return {
-    'docs/reference/limits.md': [INTRODUCTION, ...sections, QUEUED_REQUESTS, ...KAFKA_BUDGETS].join('\n\n'),
+    'docs/reference/limits.md': [
+      INTRODUCTION,
+      ...sections,
+      QUEUED_REQUESTS,
+      RESPONSE_BUDGETS,
+      ...KAFKA_BUDGETS,
+    ].join('\n\n'),
   }
 }
 

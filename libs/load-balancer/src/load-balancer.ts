@@ -15,6 +15,7 @@ import {
   secureService,
   type Service,
   type Tracing,
+  UnsentResponses,
 } from '@sluice/service'
 import type { Logger } from 'pino'
 import { gzipIfAccepted, identity } from './forwarding/response-encoding.js'
@@ -73,6 +74,14 @@ export async function startLoadBalancer(
     closers.add('undelivered responses', () => undelivered.close())
     const confirmations = new Confirmations(confirmThrough(readManagers), logger)
     closers.add('confirmations', () => confirmations.close())
+    const unsent = new UnsentResponses((bytes) => {
+      for (const manager of readManagers.managers) manager.relay({ isBulk: false })?.tellUnsent(bytes)
+    })
+    metrics.gauge(
+      'sluice_unsent_response_bytes',
+      'Size of the large responses that clients have not received yet',
+      () => unsent.bytes,
+    )
     const identities = new RequestIdentities({ requestIds, requestIdRepeats })
     const encode = config.gzip ? gzipIfAccepted : identity
     const streams = new StreamForwarder()
@@ -82,6 +91,7 @@ export async function startLoadBalancer(
       identities,
       undelivered,
       confirmations,
+      unsent,
       encode,
       requests: metrics.requests,
       tracing,
@@ -95,6 +105,7 @@ export async function startLoadBalancer(
       budget,
       undelivered,
       confirmations,
+      unsent,
       requestIds,
       requests: metrics.requests,
       bodyBytesMax: config.bodyBytesMax,

@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { ServerFrame } from '@sluice/contracts'
 import { ByteBudget } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
+import { UnsentResponses } from '@sluice/service'
 import { WebSocket, WebSocketServer } from 'ws'
 import { ClientSocket } from '../src/connection/client-socket.js'
 
@@ -19,6 +20,7 @@ let socket: ClientSocket
 let budget: ByteBudget
 let clock: ManualClock
 let unsent: number[]
+let responses: UnsentResponses
 
 beforeEach(async () => {
   server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
@@ -26,10 +28,12 @@ beforeEach(async () => {
   budget = new ByteBudget(MIB)
   clock = new ManualClock()
   unsent = []
+  responses = new UnsentResponses()
   server.once('connection', (webSocket, request: IncomingMessage) => {
     accepted = webSocket
     socket = new ClientSocket(webSocket, request.socket, {
       budget,
+      unsent: responses,
       clock,
       onUnsent: (id) => void unsent.push(id),
     })
@@ -130,10 +134,32 @@ test('a client receives pongs while its message arrives slowly', async () => {
 
 test('no requests are read from a client that does not read its responses, until it does', async () => {
   client.pause()
-  for (let id = 0; id < 64 && !accepted.isPaused; id++) socket.send(response(id, MIB))
+  for (let id = 0; id < 1024 && !accepted.isPaused; id++) socket.send(response(id, 60_000))
   expect(accepted.isPaused).toBe(true)
   client.resume()
   await eventually(() => expect(accepted.isPaused).toBe(false), 60_000)
+})
+
+test('a small response overtakes the large ones that wait, and requests are still read meanwhile', async () => {
+  client.pause()
+  for (let id = 1; id <= 40; id++) socket.send(response(id, 8 * MIB))
+  socket.send(response(99))
+  expect([socket.isOpen, accepted.isPaused]).toEqual([true, false])
+  expect(responses.bytes).toBeGreaterThan(320 * MIB)
+  const sizes: number[] = []
+  client.on('message', ({ length }: Buffer) => sizes.push(length))
+  client.resume()
+  await eventually(() => expect(sizes).toContain(15), 60_000)
+  expect(sizes.indexOf(15)).toBeLessThan(4)
+})
+
+test('the large responses that a closed connection has not sent are reported, and free their bytes', async () => {
+  socket.send(response(1, 100_000))
+  await once(client, 'message')
+  client.pause()
+  for (const id of [2, 3, 4]) socket.send(response(id, 64 * MIB))
+  accepted.terminate()
+  await eventually(() => expect([unsent, responses.bytes]).toEqual([[2, 3, 4], 0]))
 })
 
 test.each([

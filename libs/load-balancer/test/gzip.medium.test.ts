@@ -109,6 +109,7 @@ describe('a client that disconnects while its response is compressed', () => {
         identities: { of: () => ({ id: '', isClientSupplied: false }) } as unknown as RequestIdentities,
         undelivered: { add: (bytes: Uint8Array) => lost.push(String(bytes)) } as unknown as Undelivered,
         confirmations: { responding: () => undefined },
+        unsent: { add: () => () => undefined },
         requests: new RequestCounts(),
         encode: (plain, _request, done) => compressed.push(() => done(plain)),
       },

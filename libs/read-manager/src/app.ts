@@ -42,6 +42,8 @@ import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { PushWaits } from './modes/push-waits.js'
 import { Redrive } from './redrive/redrive.js'
+import { watchOutlets } from './responses/http-responses.js'
+import { ResponseBudget } from './responses/response-budget.js'
 import { addRoutes } from './routes.js'
 import { ClusterStats } from './stats/cluster-stats.js'
 import { describeHealth } from './stats/describe-health.js'
@@ -82,6 +84,12 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   counts.describe(metrics)
   const longPoll = new LongPoll(metadata)
   const timeoutMs = config.consumeTimeoutMs
+  const responses = new ResponseBudget(timeoutMs)
+  metrics.gauge(
+    'sluice_queued_reads',
+    'Requests that are waiting for memory for their responses',
+    () => responses.waitingCount,
+  )
   // Each component's constructor declares which of these it uses.
   const shared = {
     metadata,
@@ -90,6 +98,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     leaseClient,
     activity,
     longPoll,
+    responses,
     counts,
     clock,
     random,
@@ -102,7 +111,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   closers.add('dead-letter sweep', () => sweep.close())
   const members = new MemberPartitions(shared)
   const { partitionTimeoutMs, responseBytesMax } = config
-  const pushWaits = new PushWaits({ ...shared, members, responseBytesMax })
+  const pushWaits = new PushWaits({ ...shared, members })
   const consumeService = new ConsumeService({
     ...shared,
     pushWaits,
@@ -115,7 +124,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     members,
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(clock),
-    limits: { timeoutMs, partitionTimeoutMs, responseBytesMax },
+    responseBytesMax,
+    limits: { timeoutMs, partitionTimeoutMs },
   })
   const redrive = new Redrive(shared)
   const settlement = new MessageSettlement({ ...shared, members, sweep })
@@ -151,7 +161,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     attemptClock,
-    serve: ({ app, browsers, secret }) => {
+    serve: ({ app, browsers, secret, relay }) => {
+      responses.outlets = watchOutlets(app, relay)
       const commands = new StreamCommands({ offsets, settlement, logger })
       const webSockets = new WebSocketStreams({
         streams,
@@ -193,7 +204,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         clusterId: () => metadata.state.originId,
         lineage: (topic) => topicLineageOf(metadata.state, topic),
       })
-      addJobRoutes(app, { cluster, clock, directory, longPoll, polls, timeoutMs })
+      addJobRoutes(app, { cluster, clock, directory, longPoll, polls, responses, timeoutMs })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     },
   }

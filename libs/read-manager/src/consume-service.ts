@@ -16,6 +16,7 @@ import { manualAck } from './modes/manual-ack.js'
 import type { Delivery, Mode, ModeParts } from './modes/mode.js'
 import type { PushWaits } from './modes/push-waits.js'
 import { timeOrdered } from './modes/time-ordered.js'
+import type { Demand, Reservation, ResponseBudget } from './responses/response-budget.js'
 
 export interface Consumed extends Omit<Delivery, 'watch'> {
   /** As of the delivery. */
@@ -38,6 +39,9 @@ interface ConsumeParts extends ModeParts {
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits
+  readonly responses: ResponseBudget
+  /** Approximate. */
+  readonly responseBytesMax: number
   readonly attemptClock: AttemptClock
   readonly random: Random
 }
@@ -60,10 +64,11 @@ export class ConsumeService {
    * earlier attempt before the pause.
    * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH, OFFSET_OUT_OF_RANGE; NO_QUORUM,
    * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
-   * disconnected before the request started
+   * disconnected before the request started; OVERLOADED if other responses left no room in time
    */
   async consume(request: ConsumeInFlight): Promise<Consumed> {
-    const { directory, activity, longPoll, pushWaits, counts, clock } = this.#parts
+    const { directory, activity, longPoll, pushWaits, responses, responseBytesMax, counts, clock } =
+      this.#parts
     const { messagesMax, hasOthers, defersLast, member, requestId, isBinary = false } = request
     const startedMs = clock.monotonic()
     const attempt = request.attempt ?? this.#newAttempt()
@@ -73,6 +78,8 @@ export class ConsumeService {
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
+    const bytesMax = Math.min(request.bytesMax ?? Infinity, responseBytesMax)
+    const demand: Demand = { topic: request.topic, messagesMax, bytesMax }
     let pushed: PushResult | undefined
     for (let isFirst = true; ; isFirst = false) {
       // The consumer may have been paused, changed or deregistered during a wait.
@@ -111,16 +118,32 @@ export class ConsumeService {
         !isRetry &&
         leftMs() > 0 &&
         pushWaits.accepts(consumer) &&
-        !pushWaits.hasBacklog(consumer)
+        !pushWaits.hasBacklog(consumer) &&
+        !responses.lacksRoom(demand)
       ) {
-        pushed = await pushWaits.wait(passRequest, leftMs())
+        pushed = await pushWaits.wait(passRequest, leftMs(), bytesMax)
         continue
+      }
+      // A lease must not run out in the queue.
+      const mayHoldLeases = pushed !== undefined && pushed.leased.size + pushed.inDoubt.size > 0
+      let reservation = mayHoldLeases
+        ? responses.reservePushed(demand)
+        : responses.reserve(demand, Math.max(leftMs(), 0))
+      if (reservation instanceof Promise) {
+        ;[reservation, consumer] = await this.#afterQueue(reservation, request)
+        passRequest.consumer = consumer
       }
       const elapsedMs = Math.floor(clock.monotonic() - startedMs)
       const isLimited = consumer.leases?.rateLimit !== undefined && consumer.isPaused !== true
-      const { pass, delivery } = await (isLimited && (pushed?.leased.size ?? 0) === 0
-        ? this.#readWithPermits(passRequest)
-        : this.#read(passRequest))
+      let read: Read | undefined
+      try {
+        read = await (isLimited && (pushed?.leased.size ?? 0) === 0
+          ? this.#readWithPermits(passRequest, reservation)
+          : this.#read(passRequest, reservation))
+      } finally {
+        responses.release(reservation, read?.pass.messages.count ?? 0)
+      }
+      const { pass, delivery } = read
       const { messages, skipped } = pass
       if (consumer.leases !== undefined) pushWaits.notePass(pass)
       // Partitions report deleted messages only once, so that report is returned without waiting for messages.
@@ -140,13 +163,28 @@ export class ConsumeService {
       const hasFailed = (pushed?.inDoubt.size ?? 0) > 0
       pushed = undefined
       if (timeoutMs <= 0) continue
-      if (!hasFailed && pushWaits.accepts(consumer)) pushed = await pushWaits.wait(passRequest, timeoutMs)
+      if (!hasFailed && pushWaits.accepts(consumer) && !responses.lacksRoom(demand))
+        pushed = await pushWaits.wait(passRequest, timeoutMs, bytesMax)
       else await longPoll.wait(consumer, delivery.watch, { timeoutMs, caller })
     }
   }
 
   undelivered(receipt: DeliveryReceipt | undefined): void {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
+  }
+
+  /** Looks the consumer up again, because it may have changed while the request waited for room. */
+  async #afterQueue(
+    reserving: Promise<Reservation>,
+    request: ConsumeInFlight,
+  ): Promise<readonly [Reservation, ConsumerInfo]> {
+    const reservation = await reserving
+    try {
+      return [reservation, await this.#parts.directory.reader(request)]
+    } catch (error) {
+      this.#parts.responses.release(reservation, 0)
+      throw error
+    }
   }
 
   /** Numbers a request that no load balancer has numbered, with a random part within the millisecond. */
@@ -156,17 +194,17 @@ export class ConsumeService {
   }
 
   /** Reads the partitions once, for as many messages as the consumer's rate limit permits now. */
-  async #readWithPermits(request: PassRequest): Promise<Read> {
+  async #readWithPermits(request: PassRequest, reservation: Reservation): Promise<Read> {
     const { permits } = this.#parts
     const { consumer } = request
     const { granted, retryAfterMs } = await permits.take(consumer, request.messagesMax)
     if (granted > 0) {
-      const read = await this.#read({ ...request, messagesMax: granted })
+      const read = await this.#read({ ...request, messagesMax: granted }, reservation)
       await permits.refund(consumer, granted - read.pass.messages.count)
       return read
     }
     // Like a paused consumer, a throttled one still looks up what an earlier attempt of its request received.
-    const read = await this.#read({ ...request, consumer: { ...consumer, isPaused: true } })
+    const read = await this.#read({ ...request, consumer: { ...consumer, isPaused: true } }, reservation)
     const watch: Delivery['watch'] = (wake) => {
       const timer = systemClock.setTimeout(wake, retryAfterMs)
       return [() => systemClock.clearTimeout(timer)]
@@ -175,8 +213,8 @@ export class ConsumeService {
   }
 
   /** Reads the partitions once. @throws the error of a partition that failed, if no other one had messages */
-  async #read(request: PassRequest): Promise<Read> {
-    const pass = new Pass(this.#parts, request)
+  async #read(request: PassRequest, reservation: Reservation): Promise<Read> {
+    const pass = new Pass(this.#parts, request, reservation)
     const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
     const failure = pass.messages.count > 0 ? undefined : pass.failure
     if (failure === undefined) return { pass, delivery }

@@ -13,7 +13,7 @@ import {
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { BrokerError, filterOf, type GroupSettingsChange } from '@sluice/domain'
 import { type ConsumerInfo, settingsOf, unsetFieldsOf } from '@sluice/metadata'
-import { abandonmentOf, type Confirmations, serve } from '@sluice/service'
+import { abandonmentOf, type Confirmations, serve, whenWritten } from '@sluice/service'
 import type { TopicBrowser } from './browse/topic-browser.js'
 import { checkScope } from './check-scope.js'
 import { consumeResponse } from './consume-response.js'
@@ -154,6 +154,8 @@ function addConsumeRoutes(
       const { receipt, isPending } = delivery
       if (caller.gone) consumeService.undelivered(receipt)
       const response = consumeResponse(request, delivery)
+      if (delivery.leased !== undefined && receipt !== undefined && !caller.gone)
+        whenWritten(reply.raw, (isSent) => isSent || consumeService.undelivered(receipt))
       if (receipt === undefined || isPending !== true || caller.gone) return response
       if (http.headers[ManagerHeader.CONFIRMS] === '1')
         reply.header(ManagerHeader.RECEIPT, deliveryReceipt.encode(receipt).toBase64())

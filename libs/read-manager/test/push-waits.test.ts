@@ -12,7 +12,7 @@ test('at most 2,000 consume requests wait with a subscription at once', async ()
   const consumer = { id: 1, leases: {} } as ConsumerInfo
   const waits: Promise<unknown>[] = []
   while (pushWaits.accepts(consumer) && waits.length <= 2000)
-    waits.push(pushWaits.wait({ consumer } as Parameters<PushWaits['wait']>[0], 1000))
+    waits.push(pushWaits.wait({ consumer } as Parameters<PushWaits['wait']>[0], 1000, 1))
   expect(waits).toHaveLength(2000)
   wakes[0]!()
   await waits[0]

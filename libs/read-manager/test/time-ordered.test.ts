@@ -101,20 +101,24 @@ async function round(
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(clock),
     clock,
-    limits: { timeoutMs: 1000, partitionTimeoutMs: 100, responseBytesMax: 10_000 },
+    limits: { timeoutMs: 1000, partitionTimeoutMs: 100 },
   } as unknown as ModeParts
   const leases = { leaseMs: 1000, deliveriesMax: 3, windowMs: 50 }
-  const pass = new Pass(parts, {
-    consumer: { id: 1, topic: 'a', ack: 'each', leases } as ConsumerInfo,
-    requestId: '1'.repeat(32),
-    attempt: 1,
-    messagesMax,
-    member: undefined,
-    isRetry: false,
-    caller: { gone: false, isThere: () => Promise.resolve(true) },
-    startedMs: clock.monotonic(),
-    pushed: undefined,
-  })
+  const pass = new Pass(
+    parts,
+    {
+      consumer: { id: 1, topic: 'a', ack: 'each', leases } as ConsumerInfo,
+      requestId: '1'.repeat(32),
+      attempt: 1,
+      messagesMax,
+      member: undefined,
+      isRetry: false,
+      caller: { gone: false, isThere: () => Promise.resolve(true) },
+      startedMs: clock.monotonic(),
+      pushed: undefined,
+    },
+    { bytesMax: 10_000, waitedMs: 0, fill: () => undefined },
+  )
   const { receipt, heldMs } = await timeOrdered(parts, pass)
   const { messages, failure } = pass
   return { messages, failure, receipt, heldMs, dead, lateCount: parts.counts.lateMessages }

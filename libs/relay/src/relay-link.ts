@@ -68,7 +68,7 @@ export class RelayLink {
 
   /** Tells the manager that the client of a request in flight has disconnected. */
   callerLeft(attempt: number): void {
-    this.#link.send(RelayMethod.CALLER_LEFT, encodeAttempt(attempt))
+    this.#link.send(RelayMethod.CALLER_LEFT, encodeDouble(attempt))
   }
 
   /** Returns `unknown` if the connection fails, or the manager's version has no such check. */
@@ -80,7 +80,7 @@ export class RelayLink {
       // The second byte asks for `reachableCount` and `time`, which older load balancers cannot decode.
       const flags = Uint8Array.of(Number(withCluster), 1)
       const payload =
-        this.#attemptClock === undefined ? flags : [flags, encodeAttempt(this.#attemptClock.now())]
+        this.#attemptClock === undefined ? flags : [flags, encodeDouble(this.#attemptClock.now())]
       const health = decodeHealth(await this.#link.request(RelayMethod.HEALTH, payload, { timeoutMs }))
       if (health.attempt !== undefined) this.#attemptClock?.observe(health.attempt)
       return health
@@ -94,6 +94,11 @@ export class RelayLink {
     const payload = new Uint8Array(4)
     new DataView(payload.buffer).setUint32(0, count, true)
     this.#link.send(RelayMethod.MANAGER_COUNT, payload)
+  }
+
+  /** Lets a read manager shrink or delay its responses while this load balancer's clients are reading slowly. */
+  tellUnsent(bytes: number): void {
+    this.#link.send(RelayMethod.CLIENT_UNSENT, encodeDouble(bytes))
   }
 
   tellReports(reports: readonly ProcessReport[]): void {
@@ -124,8 +129,8 @@ export class RelayLink {
   }
 }
 
-function encodeAttempt(attempt: number): Uint8Array {
+function encodeDouble(value: number): Uint8Array {
   const bytes = new Uint8Array(8)
-  new DataView(bytes.buffer).setFloat64(0, attempt, true)
+  new DataView(bytes.buffer).setFloat64(0, value, true)
   return bytes
 }

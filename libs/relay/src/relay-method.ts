@@ -14,6 +14,8 @@ export const RelayMethod = {
   HEALTH: 5,
   /** Confirms or renews pending deliveries. The payload is a `confirmationBatch`, and the response `failedConfirmations`. */
   CONFIRM: 6,
+  /** One-way: the size of the responses that the load balancer's clients have not received, as a double. 0.10.0 ignores it. */
+  CLIENT_UNSENT: 705,
   /** One-way: the load balancer's report, as in the RPC REPORT_PROCESSES. */
   PROCESS_REPORTS: 250,
 } as const

@@ -13,7 +13,7 @@ import {
   RPC,
 } from '@sluice/contracts'
 import { type RpcConnection, type RpcCredentials, type RpcPeer, RpcServer } from '@sluice/rpc'
-import { arrivalsSeen, type ByteParts, endedWithin, messageOf, RequestTable } from '@sluice/foundation'
+import { arrivalsSeen, type ByteParts, delay, endedWithin, messageOf, RequestTable } from '@sluice/foundation'
 import { FRAME_LIMITS } from './frame-limits.js'
 import { type ClusterView, encodeHealth, type ManagerHealth } from './manager-health.js'
 import { RelayMethod } from './relay-method.js'
@@ -55,6 +55,8 @@ export interface RelayServerOptions {
 }
 
 const CLOSE_MS = 5000
+/** How long a close waits for the responses that a load balancer has not received. */
+const UNSENT = { waitMs: 1000, pollMs: 10 } as const
 const NO_RECEIPT = new Uint8Array(0)
 const STOPPING: RelayedResponse = {
   status: 503,
@@ -81,6 +83,9 @@ export class RelayServer {
    * The waiting clients, by connection and then by attempt number, because each load balancer numbers its own attempts.
    */
   readonly #callers = new Map<RpcConnection, RequestTable<OpenCaller>>()
+  /** The last report of each load balancer. */
+  readonly #clientUnsent = new Map<RpcConnection, number>()
+  #clientUnsentBytes = 0
   #inFlight = 0
   /** Resolves when the last request in flight ends while the server is closing. */
   readonly #drained = Promise.withResolvers<undefined>()
@@ -99,7 +104,8 @@ export class RelayServer {
         request: (method, payload, _peer, { connection }) => this.#request(method, payload, connection),
         message: (method, payload, _peer, connection) => {
           if (method === RelayMethod.CALLER_LEFT)
-            this.#callers.get(connection)?.get(attemptOf(payload))?.leave()
+            this.#callers.get(connection)?.get(doubleOf(payload))?.leave()
+          if (method === RelayMethod.CLIENT_UNSENT) this.#noteUnsent(connection, doubleOf(payload))
           if (method === RelayMethod.MANAGER_COUNT) options.onManagerCount?.(countOf(payload))
           if (method === RelayMethod.PROCESS_REPORTS)
             options.onProcessReports?.(RPC.REPORT_PROCESSES.request.decode(payload))
@@ -109,6 +115,18 @@ export class RelayServer {
       limits: FRAME_LIMITS,
       ...(options.onUntrusted === undefined ? {} : { onUntrusted: options.onUntrusted }),
     })
+  }
+
+  /** The size of the responses that load balancers have not received. */
+  get unsentBytes(): number {
+    let bytes = 0
+    for (const connection of this.#callers.keys()) bytes += connection.unsentBytes
+    return bytes
+  }
+
+  /** The size of the responses that clients have not received, at the load balancer that has reported the most. */
+  get clientUnsentBytes(): number {
+    return this.#clientUnsentBytes
   }
 
   attach(server: Server): void {
@@ -124,7 +142,22 @@ export class RelayServer {
     if (this.#inFlight > 0) await endedWithin([this.#drained.promise], CLOSE_MS)
     // Lets the last responses reach the socket.
     await arrivalsSeen()
+    for (let ms = 0; ms < UNSENT.waitMs && this.unsentBytes > 0; ms += UNSENT.pollMs)
+      await delay(UNSENT.pollMs)
     await this.#rpc.close()
+  }
+
+  #noteUnsent(connection: RpcConnection, bytes: number): void {
+    const reports = this.#clientUnsent
+    const update = (): void => void (this.#clientUnsentBytes = Math.max(0, ...reports.values()))
+    const isNew = !reports.has(connection)
+    reports.set(connection, bytes)
+    update()
+    if (isNew)
+      connection.onClose(() => {
+        reports.delete(connection)
+        update()
+      })
   }
 
   #request(method: number, payload: Uint8Array, connection: RpcConnection): ByteParts | Promise<ByteParts> {
@@ -152,7 +185,7 @@ export class RelayServer {
   #exchangeAttempt(theirs: Uint8Array): number | undefined {
     if (theirs.length === 0) return undefined
     const { attemptClock } = this.#options
-    attemptClock?.observe(attemptOf(theirs))
+    attemptClock?.observe(doubleOf(theirs))
     return attemptClock?.now()
   }
 
@@ -213,6 +246,6 @@ function countOf(payload: Uint8Array): number {
   return new DataView(payload.buffer, payload.byteOffset, payload.byteLength).getUint32(0, true)
 }
 
-function attemptOf(payload: Uint8Array): number {
+function doubleOf(payload: Uint8Array): number {
   return new DataView(payload.buffer, payload.byteOffset, payload.byteLength).getFloat64(0, true)
 }

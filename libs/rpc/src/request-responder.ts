@@ -2,23 +2,31 @@ import { type ByteParts, messageOf, RequestTable, sizeOfParts } from '@sluice/fo
 import type { Connection } from './connection.js'
 import { type Frame, FrameKind, payloadBytesMax } from './frame.js'
 import type { RpcLimits } from './limits.js'
-import { type RpcCaller, type RpcConnection, WaitingCaller } from './rpc-caller.js'
+import { ResponseBacklog } from './response-backlog.js'
+import { type ConnectionState, type RpcCaller, WaitingCaller } from './rpc-caller.js'
 import { RpcError } from './rpc-error.js'
 
 const encoder = new TextEncoder()
 
+/** The limit on unsent responses, in write buffers. Callers that reserve their responses' bytes stay far below it. */
+export const UNSENT_BUFFERS_MAX = 4
+
 interface ResponderParts {
   readonly handle: (request: Frame, caller: RpcCaller) => ByteParts | Promise<ByteParts>
-  readonly state: RpcConnection
+  readonly state: ConnectionState
   readonly abandonedError: Error
   readonly encodeError: (error: unknown) => Readonly<Record<string, unknown>>
   readonly limits: RpcLimits
 }
 
-/** Handles the requests of one connection concurrently, up to the in-flight limit. */
+/**
+ * Handles the requests of one connection concurrently, up to the in-flight limit. A response that finds the write buffer
+ * full waits, until it is sent or its caller abandons it.
+ */
 export class RequestResponder {
   readonly #parts: ResponderParts
   readonly #callers = new RequestTable<WaitingCaller>()
+  #backlog: ResponseBacklog | undefined
   #inFlight = 0
 
   constructor(parts: ResponderParts) {
@@ -27,6 +35,7 @@ export class RequestResponder {
 
   /** Never throws: a handler's exception is sent back as an error frame. */
   respond(connection: Connection, request: Frame): void {
+    this.#backlog ??= this.#parts.state.responses = new ResponseBacklog(connection)
     if (this.#inFlight >= this.#parts.limits.inFlightMax) {
       const message = `too many requests are in flight on this connection (${this.#inFlight})`
       this.#reject(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'no' })
@@ -45,9 +54,11 @@ export class RequestResponder {
   /** Ignores a request that has already ended. */
   abandon(id: number): void {
     this.#callers.get(id)?.abandon(this.#parts.abandonedError)
+    this.#backlog?.remove(id)
   }
 
   abandonAll(): void {
+    this.#backlog?.clear()
     for (const caller of this.#callers.values()) caller.abandon(this.#parts.abandonedError)
   }
 
@@ -72,7 +83,7 @@ export class RequestResponder {
   #respond(connection: Connection, request: Frame, payload: ByteParts): void {
     const payloadMax = payloadBytesMax(this.#parts.limits.frameBytesMax)
     const sizeBytes = sizeOfParts(payload)
-    if (sizeBytes <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload)
+    if (sizeBytes <= payloadMax) this.#send(connection, request, FrameKind.RESPONSE, payload, sizeBytes)
     // An oversized frame would close the connection, and fail all other requests on it.
     else
       this.#fail(
@@ -97,7 +108,7 @@ export class RequestResponder {
       return
     }
     if (payload.length <= payloadBytesMax(this.#parts.limits.frameBytesMax))
-      this.#send(connection, request, FrameKind.ERROR, payload)
+      this.#send(connection, request, FrameKind.ERROR, payload, payload.length)
     else
       this.#reject(connection, request, {
         code: 'INTERNAL',
@@ -106,12 +117,30 @@ export class RequestResponder {
   }
 
   #reject(connection: Connection, request: Frame, json: Readonly<Record<string, unknown>>): void {
-    this.#send(connection, request, FrameKind.ERROR, encoder.encode(JSON.stringify(json)))
+    const payload = encoder.encode(JSON.stringify(json))
+    this.#send(connection, request, FrameKind.ERROR, payload, payload.length)
   }
 
-  #send(connection: Connection, request: Frame, kind: FrameKind, payload: ByteParts): void {
-    const sent = connection.send({ kind, method: request.method, id: request.id, payload })
-    // The caller is not reading. Close the connection, so that it does not wait for the dropped response.
-    if (!sent) connection.close(new Error('the write buffer is full: the peer is not reading its responses'))
+  #send(
+    connection: Connection,
+    request: Frame,
+    kind: FrameKind,
+    payload: ByteParts,
+    sizeBytes: number,
+  ): void {
+    const backlog = this.#backlog!
+    const frame = { kind, method: request.method, id: request.id, payload }
+    if (backlog.trySend(frame, sizeBytes) || this.#parts.state.isClosed) return
+    const { writeBufferBytesMax, inFlightMax } = this.#parts.limits
+    const { unsentBytes } = backlog
+    // A caller stops at `inFlightMax` requests, and abandons those that time out.
+    if (backlog.count >= 2 * inFlightMax)
+      connection.close(new Error('the peer sends requests without reading its responses'))
+    else if (kind === FrameKind.ERROR || unsentBytes + sizeBytes <= UNSENT_BUFFERS_MAX * writeBufferBytesMax)
+      backlog.add(frame)
+    else {
+      const message = `the response was dropped, because ${unsentBytes} bytes are waiting to be sent on this connection`
+      this.#reject(connection, request, { code: 'OVERLOADED', message, retriable: true, outcome: 'unknown' })
+    }
   }
 }

@@ -1,6 +1,8 @@
 /** A handler can use it to detect that the caller has disconnected. */
 export interface RpcConnection {
   readonly isClosed: boolean
+  /** The size of the responses that are waiting to be sent. */
+  readonly unsentBytes: number
   /** Calls `listener` once when the connection closes, or immediately if it is already closed. */
   onClose(listener: () => void): void
 }
@@ -41,6 +43,12 @@ export class WaitingCaller implements RpcCaller {
 export class ConnectionState implements RpcConnection {
   readonly #listeners: (() => void)[] = []
   isClosed = false
+  /** Set with the first request. */
+  responses: { readonly unsentBytes: number } | undefined
+
+  get unsentBytes(): number {
+    return this.responses?.unsentBytes ?? 0
+  }
 
   onClose(listener: () => void): void {
     if (this.isClosed) listener()

@@ -615,3 +615,41 @@ describe('admission', () => {
     expect(rejections[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' })
   })
 })
+
+describe('responses that exceed the write buffer', () => {
+  const MIB = 1024 * 1024
+  const large = new Uint8Array(4 * MIB)
+
+  async function ask(count: number): Promise<{ readonly ends: unknown[]; readonly closes: Error[] }> {
+    const [ends, closes]: [unknown[], Error[]] = [[], []]
+    const { port } = await serve(
+      { request: (method, payload) => (method === 1 ? large : payload) },
+      { limits: { writeBufferBytesMax: 16 * MIB }, onError: (error) => void closes.push(error) },
+    )
+    const client = link(port)
+    await Promise.all(
+      [...Array<number>(count).fill(1), 2].map((method) =>
+        client.request(method, bytes('small'), { timeoutMs: 60_000 }).then(
+          ({ length }) => ends.push(length),
+          (error: unknown) => ends.push((error as RpcError).remote),
+        ),
+      ),
+    )
+    return { ends, closes }
+  }
+
+  test('wait for a peer that is reading, and a small one overtakes them', async () => {
+    const { ends, closes } = await ask(15)
+    expect(ends.filter((end) => end === large.length)).toHaveLength(15)
+    expect(ends.indexOf('small'.length)).toBeLessThan(4)
+    expect(closes).toEqual([])
+  })
+
+  test('fail alone beyond the limit, with an unknown outcome', async () => {
+    const { ends, closes } = await ask(40)
+    expect(ends).toContain(large.length)
+    expect(ends).toContain('small'.length)
+    expect(ends).toContainEqual(expect.objectContaining({ code: 'OVERLOADED', outcome: 'unknown' }))
+    expect(closes).toEqual([])
+  })
+})

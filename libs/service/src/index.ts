@@ -33,6 +33,8 @@ export {
   DroppedRequest,
   ADMISSION_LIMITS,
   cleanUpInSlices,
+  clientDisconnected,
+  DroppedRequest,
   openAdmission,
 } from './open-admission.js'
 export { limitOperations, serve } from './serve-operation.js'
@@ -58,3 +60,12 @@ export { CLOCK_TOLERANCE_MS, CLOCK_VOTE_MS, type ClusterClock, JUMP_HOLD_MS } fr
 export { compareClocks } from './time/compare-clocks.js'
 export { readTimeSettings, type TimeSettings } from './time/time-settings.js'
 export { Confirmations, type SendConfirmations } from './confirmations.js'
+export { ResponseMemory, type Sender, UNSENT_LIMITS } from './unsent/response-memory.js'
+export { sentBytesOf } from './unsent/sent-bytes.js'
+export {
+  CLIENT_UNSENT_LIMITS,
+  SMALL_RESPONSE_BYTES,
+  UnsentResponses,
+  whenWritten,
+} from './unsent/unsent-responses.js'
+export { type Holder, Usage } from './unsent/usage.js'

@@ -1,5 +1,6 @@
 /** The section of the limits reference about Kafka's requests and connections, with the numbers of the built code. */
 import { readFileSync } from 'node:fs'
+import { RESPONSE_ROOM } from '../../../libs/broker/dist/delivery/response-room.js'
 import { REQUEST_COST } from '../../../libs/broker/dist/kafka/apis/produce-budget.js'
 import { DRAIN_MS_MAX, STALLED_MS } from '../../../libs/broker/dist/kafka/forwarding/drain-producers.js'
 import { LEADER_WAIT_MS } from '../../../libs/broker/dist/kafka/forwarding/forward-times.js'
@@ -8,10 +9,10 @@ import { PATTERN_LIMITS } from '../../../libs/broker/dist/kafka/groups/topic-pat
 import { IDLE_MS } from '../../../libs/broker/dist/kafka/kafka-connection.js'
 import { LARGE_REQUEST_LIMITS } from '../../../libs/broker/dist/kafka/large-requests.js'
 import { LOGIN_LIMITS } from '../../../libs/broker/dist/kafka/pending-logins.js'
-import { UNSENT_LIMITS } from '../../../libs/broker/dist/kafka/response-memory.js'
 import { MESSAGE_BYTES_CEILING, RECORDS_BYTES_MAX } from '../../../libs/domain/dist/index.js'
 import { GROUP_LIMITS } from '../../../libs/kafka-groups/dist/index.js'
 import { LOGIN_BYTES_MAX, MESSAGE_LIMITS } from '../../../libs/kafka-protocol/dist/index.js'
+import { UNSENT_LIMITS } from '../../../libs/service/dist/index.js'
 
 const MIB = 2 ** 20
 const NAMED_FACTORS = { MIB, 'GROUP_LIMITS.membersMax': GROUP_LIMITS.membersMax }
@@ -174,12 +175,12 @@ const CONNECTIONS = [
   ],
   [
     'Fetch responses in memory, soft limit',
-    size(ofBroker('apis/fetch', 'MEMORY_TIGHT_BYTES')),
-    `New responses shrink to ${size(ofBroker('apis/fetch', 'TIGHT_BYTES'))} or one batch.`,
+    size(RESPONSE_ROOM.tightBytes),
+    `New responses shrink to ${size(RESPONSE_ROOM.shrunkBytes)} or one batch.`,
   ],
   [
     'Fetch responses in memory, hard limit',
-    size(ofBroker('apis/fetch', 'MEMORY_BYTES_MAX')),
+    size(RESPONSE_ROOM.fullBytes),
     `Large fetches wait. At most ${size(UNSENT_LIMITS.largestBytesMax)} of the largest key's unsent responses count against other keys.`,
   ],
 ]

@@ -8,7 +8,7 @@ const row = (what, valueOf, beyond) =>
 
 export const QUEUED_REQUESTS = `## Queued requests
 
-Publishing, consuming, acks, lease extensions and health checks never wait in these queues. Every other request belongs to a _lane_: its
+Publishing, consuming, acks, lease extensions and health checks never wait in these queues, but a consume request can wait for [memory](#responses-in-memory). Every other request belongs to a _lane_: its
 operation, access key and topic, or in a broker its operation and partition. Access keys take turns, and so do their lanes. A long poll does not count
 as running. A request leaves the queue when its client disconnects. \`sluice_queued_requests\` and \`sluice_dropped_requests_total\` show the use.
 

@@ -79,6 +79,7 @@ export interface ManagerRole {
 
 interface ManagerServer {
   readonly app: FastifyInstance
+  readonly relay: ReturnType<typeof createRelayServer>
   readonly browsers: BrowserGuard
   readonly secret: SecretGuard
 }
@@ -244,7 +245,7 @@ async function createServer(
   )
   relay.attach(app.server)
   closers.add('relayed requests', () => relay.close())
-  return { app, browsers, secret }
+  return { app, browsers, secret, relay }
 }
 
 function nameOf({ component }: ManagerKind): string {

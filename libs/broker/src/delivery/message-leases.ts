@@ -68,9 +68,10 @@ export class MessageLeases {
 
   /**
    * Leases a consumer's next messages, after requeuing what an earlier attempt of the request received.
+   * @param onChosen see `LeasePass.leaseNext`
    * @throws BrokerError OFFSET_OUT_OF_RANGE; MANAGER_UNAVAILABLE if a retry has superseded the request
    */
-  async lease(request: LeaseRequest): Promise<LeaseResponse> {
+  async lease(request: LeaseRequest, onChosen?: (sizeBytes: number) => void): Promise<LeaseResponse> {
     this.#parts.fences.pass(this.#leader.replica.info.groupId, request)
     const requeueing = requeueEarlier(this.#leader, request)
     if (requeueing !== undefined) await requeueing
@@ -80,7 +81,7 @@ export class MessageLeases {
     if (confirming !== undefined) await confirming
     const refreshing = request.lookupOnly ? undefined : this.#parts.filters.refresh(request)
     if (refreshing !== undefined) await refreshing
-    if (!request.lookupOnly) return new LeasePass(this.#leader, this.#parts, request).leaseNext()
+    if (!request.lookupOnly) return new LeasePass(this.#leader, this.#parts, request).leaseNext(onChosen)
     await this.#leader.barrier()
     return NOTHING
   }

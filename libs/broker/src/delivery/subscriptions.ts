@@ -5,10 +5,12 @@ import type { RpcConnection } from '@sluice/rpc'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
 import { type LeaseParts, MessageLeases } from './message-leases.js'
 import { isLeasable } from './filters/partition-filter.js'
+import { RESPONSE_ROOM } from './response-room.js'
 
 /** One waiting consume request, which can receive messages from any partition of its topic that this broker leads. */
 interface Subscription {
   readonly request: LeaseRequest
+  readonly connection: RpcConnection
   /** The monotonic time at which the consume request began to wait. */
   readonly sinceMs: number
   /** Removes the subscription, and sends the response to the read manager. */
@@ -19,12 +21,17 @@ interface Subscription {
 const SLEEP_MS_MAX = 10_000
 /** The minimum interval at which subscriptions make a replica confirm its leadership. */
 const CONFIRM_MS = 20_000
+/** What a push reserves for each message that it may lease, until it has chosen them. */
+const MESSAGE_BYTES = 1024 * 1024
 const NOTHING: SubscribeResponse = { kind: 'ended', raftGroupIds: [] }
 
 /**
  * Pushes messages to the consume requests that wait for them. When a partition's leader proposes a record batch, it
  * leases the messages to one subscription in the same turn of the event loop, so that one disk sync commits both.
  * Subscriptions are kept only in memory, and each ends with its first delivery.
+ *
+ * A waiting subscription holds no bytes. If a push finds no room, the subscription only reports its partition, and the
+ * read manager asks for the messages once it has reserved their bytes.
  */
 export class Subscriptions {
   readonly #parts: LeaseParts
@@ -39,6 +46,8 @@ export class Subscriptions {
   readonly #byConnection = new WeakMap<RpcConnection, Set<Subscription>>()
   /** The monotonic time at which each leader last began to confirm its leadership. */
   readonly #confirmedMs = new WeakMap<PartitionLeader, number>()
+  /** The size of the pushes that are being read or committed. */
+  #pushingBytes = 0
 
   constructor(parts: LeaseParts, replicaOf: (raftGroupId: number) => PartitionReplica | undefined) {
     this.#parts = parts
@@ -62,7 +71,7 @@ export class Subscriptions {
     }
     if (raftGroupIds.length === 0 && !connection.isClosed) return this.#wait(call, empty, connection)
     const only = call.isOnlyBroker && raftGroupIds.length === 1 ? this.#leaderOf(raftGroupIds[0]!) : undefined
-    if (only !== undefined) return this.#lease(only, call.request)
+    if (only !== undefined) return this.#lease(only, call.request, connection)
     return Promise.resolve({ kind: 'ended', raftGroupIds })
   }
 
@@ -86,6 +95,7 @@ export class Subscriptions {
       const sets = [this.#subscriptionsOf(connection)]
       const subscription: Subscription = {
         request,
+        connection,
         sinceMs: nowMs - waitedMs,
         end: (response) => {
           systemClock.clearTimeout(timer)
@@ -143,9 +153,9 @@ export class Subscriptions {
       // A new subscription must be in all of its queues before it is served, so that it is removed from each.
       await Promise.resolve()
       for (let next = nextOf(queue); next !== undefined; next = nextOf(queue)) {
-        const { request } = next
+        const { request, connection } = next
         const leases = leader.proposedLeases(request.consumerId)
-        if (hasNews(leader, request, this.#parts, leases)) next.end(this.#lease(leader, request))
+        if (hasNews(leader, request, this.#parts, leases)) next.end(this.#lease(leader, request, connection))
         else {
           const expiry = leases.nextExpiry() ?? Infinity
           const wakeAt = Math.min(expiry, this.#parts.keyQueues.of(leader, request)?.wakeAt ?? Infinity)
@@ -168,16 +178,27 @@ export class Subscriptions {
   }
 
   /** Leases messages to a subscription. The lease is proposed to Raft before this method returns its promise. */
-  async #lease(leader: PartitionLeader, request: LeaseRequest): Promise<SubscribeResponse> {
+  async #lease(
+    leader: PartitionLeader,
+    request: LeaseRequest,
+    connection: RpcConnection,
+  ): Promise<SubscribeResponse> {
     const { groupId } = leader.replica.info
     // A subscription that arrives after its request has received messages leases nothing, because that would requeue
     // them.
-    if (leader.projection.hasReceived(request.consumerId, request.requestId))
+    const isLate = leader.projection.hasReceived(request.consumerId, request.requestId)
+    if (isLate || this.#pushingBytes + connection.unsentBytes > RESPONSE_ROOM.tightBytes)
       return { kind: 'ended', raftGroupIds: [groupId] }
-    return {
-      kind: 'leased',
-      raftGroupId: groupId,
-      response: await new MessageLeases(leader, this.#parts).lease(request),
+    let heldBytes = Math.min(request.bytesMax, request.messagesMax * MESSAGE_BYTES)
+    this.#pushingBytes += heldBytes
+    try {
+      const response = await new MessageLeases(leader, this.#parts).lease(request, (sizeBytes) => {
+        this.#pushingBytes += sizeBytes - heldBytes
+        heldBytes = sizeBytes
+      })
+      return { kind: 'leased', raftGroupId: groupId, response }
+    } finally {
+      this.#pushingBytes -= heldBytes
     }
   }
 }

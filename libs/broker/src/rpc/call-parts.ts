@@ -23,6 +23,7 @@ import type { RangeCalls } from '../copying/range-calls.js'
 import type { SharedLosses } from '../copying/shared-losses.js'
 import type { ConsumerFetches } from '../delivery/consumer-fetches.js'
 import type { DeadBacklogs } from '../delivery/acks/dead-backlogs.js'
+import { allowedBytes } from '../delivery/response-room.js'
 import type { Subscriptions } from '../delivery/subscriptions.js'
 import type { StoredFailures } from '../dead-letters/stored-failures.js'
 import type { ActivityGatherer } from '../metadata/activity-gatherer.js'
@@ -163,15 +164,18 @@ export function leaderOf(parts: CallParts, raftGroupId: number): PartitionLeader
 
 /**
  * Caps `bytesMax`.
+ * @param unsentBytes the responses that the caller has not received yet
  * @throws BrokerError INVALID_REQUEST if the request asks for no messages
  */
 export function bounded<Request extends { readonly messagesMax: number; readonly bytesMax: number }>(
   request: Request,
   kind: 'fetch' | 'read' | 'lease',
+  unsentBytes = 0,
 ): Request {
   if (request.messagesMax < 1)
     throw new BrokerError('INVALID_REQUEST', `a ${kind} request must ask for at least one message`)
-  return request.bytesMax <= FETCH_BYTES_MAX ? request : { ...request, bytesMax: FETCH_BYTES_MAX }
+  const bytesMax = Math.min(FETCH_BYTES_MAX, allowedBytes(unsentBytes))
+  return request.bytesMax <= bytesMax ? request : { ...request, bytesMax }
 }
 
 /** Converts a failure of the database into the retriable STORAGE_FAILED. */

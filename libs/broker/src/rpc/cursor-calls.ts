@@ -4,10 +4,12 @@ import { stateDamaged } from '../repair/state-repair.js'
 import { bounded, type CallParts, handlers, leaderOf, reading, readingState } from './call-parts.js'
 
 export const CURSOR_HANDLERS = handlers({
-  FETCH: (parts, { raftGroupId, request }) =>
-    counted(parts, raftGroupId, (fetches) => fetches.fetch(bounded(request, 'fetch'))),
-  READ: (parts, { raftGroupId, request }) =>
-    counted(parts, raftGroupId, (fetches) => fetches.read(bounded(request, 'read'))),
+  FETCH: (parts, { raftGroupId, request }, { connection }) =>
+    counted(parts, raftGroupId, (fetches) =>
+      fetches.fetch(bounded(request, 'fetch', connection.unsentBytes)),
+    ),
+  READ: (parts, { raftGroupId, request }, { connection }) =>
+    counted(parts, raftGroupId, (fetches) => fetches.read(bounded(request, 'read', connection.unsentBytes))),
   async OFFSETS(parts, { raftGroupId, request }) {
     const leader = leaderOf(parts, raftGroupId)
     return { ...(await parts.fetches.of(leader).offsets(request)), end: leader.replica.stableOffset }

@@ -18,8 +18,8 @@ import { fetchesOf } from './cursor-calls.js'
 const SIBLINGS_MAX = 64
 
 export const LEASE_HANDLERS = handlers({
-  async LEASE(parts, call) {
-    const request = bounded(call.request, 'lease')
+  async LEASE(parts, call, { connection }) {
+    const request = bounded(call.request, 'lease', connection.unsentBytes)
     // The read manager may have lost track of the request's subscription, which must not lease messages later.
     parts.subscriptions.unsubscribe(request)
     const starting = leaseBudget().spend(1)
@@ -128,8 +128,8 @@ export const LEASE_HANDLERS = handlers({
   FIND_DEAD: ({ deadBacklogs }, waitMs, { connection }) =>
     deadBacklogs.wait(Math.min(waitMs ?? 0, WAIT_MS_MAX), connection),
 
-  async LEASE_DEAD(parts, call) {
-    const request = bounded(call.request, 'lease')
+  async LEASE_DEAD(parts, call, { connection }) {
+    const request = bounded(call.request, 'lease', connection.unsentBytes)
     const leases = leasesOf(parts, call.raftGroupId)
     // Unblocks only if the read manager and this broker both see the new setting: either may have stale metadata.
     if (request.parksDead !== true) {

@@ -109,7 +109,7 @@ beforeEach(async () => {
   subscriptions = new Subscriptions(parts, () => partition.replica)
   closeListeners = []
   const onClose = (listener: () => void): void => void closeListeners.push(listener)
-  connection = { isClosed: false, onClose }
+  connection = { isClosed: false, unsentBytes: 0, onClose }
 })
 
 afterEach(async () => {

@@ -1,11 +1,9 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect as connectTo, createServer, type Socket } from 'node:net'
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
+import { type Holder, ResponseMemory, sentBytesOf, UNSENT_LIMITS } from '@sluice/service'
 import { LargeRequests } from '../../src/kafka/large-requests.js'
 import { LOGIN_LIMITS, PendingLogins } from '../../src/kafka/pending-logins.js'
-import { ResponseMemory, UNSENT_LIMITS } from '../../src/kafka/response-memory.js'
-import { sentBytesOf } from '../../src/kafka/sent-bytes.js'
-import type { Holder } from '../../src/kafka/usage.js'
 
 const MIB = 1024 * 1024
 

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { type ClientFrame, decodeClientFrames, type RequestFrame, type ServerFrame } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import { arrivalsSeen, type ByteBudget, messageOf, noteActivity } from '@sluice/foundation'
-import type { Confirmations } from '@sluice/service'
+import type { Confirmations, UnsentResponses } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import type { Manager } from '../managers/manager.js'
 import type { Reply } from '../managers/response.js'
@@ -14,6 +14,7 @@ export interface ConnectionParts extends FrameRequestParts {
   readonly budget: ByteBudget
   readonly undelivered: Pick<Undelivered, 'add'>
   readonly confirmations: Pick<Confirmations<Uint8Array>, 'writing'>
+  readonly unsent: Pick<UnsentResponses, 'add'>
   readonly stopping: () => boolean
 }
 
@@ -43,11 +44,16 @@ export class ClientConnection {
   readonly #receipts = new Map<number, Uint8Array>()
 
   constructor(parts: ConnectionParts, { webSocket, socket, authorization = '' }: Client) {
-    const { budget, clock } = parts
+    const { budget, unsent, clock } = parts
     this.#parts = parts
     this.#transport = socket
     this.#authorization = authorization
-    this.#socket = new ClientSocket(webSocket, socket, { budget, clock, onUnsent: (id) => this.#requeue(id) })
+    this.#socket = new ClientSocket(webSocket, socket, {
+      budget,
+      unsent,
+      clock,
+      onUnsent: (id, receipt) => this.#requeue(id, receipt),
+    })
     webSocket.on('message', (message: Buffer, isBinary) => this.#received(message, isBinary))
     webSocket.once('close', () => {
       for (const request of this.#open.values()) request.cancel()
@@ -119,6 +125,7 @@ export class ClientConnection {
     this.#socket.send(
       response,
       reply.isPending && this.#parts.confirmations.writing(receipt, this.#transport),
+      receipt,
     )
     if (!this.#socket.isOpen) this.#parts.undelivered.add(receipt)
     else this.#receipts.set(response.id, receipt)
@@ -137,8 +144,7 @@ export class ClientConnection {
     this.#open.delete(id)
   }
 
-  #requeue(id: number): void {
-    const receipt = this.#receipts.get(id)
+  #requeue(id: number, receipt = this.#receipts.get(id)): void {
     this.#receipts.delete(id)
     if (receipt !== undefined) this.#parts.undelivered.add(receipt)
   }

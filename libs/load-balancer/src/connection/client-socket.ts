@@ -1,19 +1,21 @@
 import type { Socket } from 'node:net'
 import { encodeServerMessage, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
 import { type ByteBudget, type Clock, systemClock } from '@sluice/foundation'
+import { SMALL_RESPONSE_BYTES, type UnsentResponses } from '@sluice/service'
 import type { WebSocket } from 'ws'
 import { overBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
+import { LargeResponses } from './large-responses.js'
 
 /** RFC 6455 §7.4. */
 export const CloseCode = { STOPPING: 1001, MALFORMED: 1002, OVERLOADED: 1013 } as const
 
 const MIB = 1024 * 1024
-/** Responses are joined into one WebSocket message until it has this many bytes. */
+/** Small responses are joined into one WebSocket message until it has this many bytes. */
 const MESSAGE_BYTES = MIB
-/** While this many bytes of responses wait to be sent, no further requests are read. */
+/** While this many bytes are in the socket's buffer, no further requests are read. Large responses wait outside it. */
 const PAUSE_BYTES = 16 * MIB
-/** A client that leaves this many bytes of responses unread is disconnected. */
+/** A client that leaves this many bytes in that buffer is disconnected. */
 const UNREAD_BYTES_MAX = 256 * MIB
 /** A client is disconnected after it has ignored this many pings in a row. */
 const PINGS_MAX = 4
@@ -29,9 +31,13 @@ const REASON_BYTES_MAX = 123
 interface ClientSocketParts {
   /** Incomplete messages count against it. */
   readonly budget: ByteBudget
+  readonly unsent: Pick<UnsentResponses, 'add'>
   readonly clock: Pick<Clock, 'monotonic'>
-  /** Called with the request id of each response that is dropped, because the connection has closed. */
-  readonly onUnsent: (id: number) => void
+  /**
+   * Called with the request id of each response that is dropped, because the connection has closed. A large one can wait
+   * for long, so it keeps its receipt.
+   */
+  readonly onUnsent: (id: number, receipt?: Uint8Array) => void
 }
 
 /**
@@ -42,6 +48,7 @@ export class ClientSocket {
   readonly #webSocket: WebSocket
   readonly #socket: Socket
   readonly #parts: ClientSocketParts
+  readonly #large: LargeResponses
   #queue: ServerFrame[] = []
   #queuedBytes = 0
   #writeCallbacks: (() => void)[] | undefined
@@ -57,6 +64,11 @@ export class ClientSocket {
     this.#webSocket = webSocket
     this.#socket = socket
     this.#parts = parts
+    this.#large = new LargeResponses({
+      ...parts,
+      socket,
+      write: (frame, done) => this.#writeLarge(frame, done),
+    })
     // The library reports a protocol error, such as an oversized message, to the client and closes the connection.
     webSocket.on('error', () => this.#destroySoon())
     webSocket.on('message', () => {
@@ -87,10 +99,15 @@ export class ClientSocket {
   }
 
   /** @param onWritten the callback of the socket's write, which is never called if the frame is dropped */
-  send(frame: ServerFrame, onWritten?: () => void): void {
+  send(frame: ServerFrame, onWritten?: () => void, receipt?: Uint8Array): void {
+    const sizeBytes = serverFrameBytes(frame)
+    if (sizeBytes > SMALL_RESPONSE_BYTES) {
+      this.#large.send(frame, onWritten, receipt)
+      return
+    }
     if (onWritten !== undefined) (this.#writeCallbacks ??= []).push(onWritten)
     if (this.#queue.push(frame) === 1) systemClock.setImmediate(this.#flush)
-    this.#queuedBytes += serverFrameBytes(frame)
+    this.#queuedBytes += sizeBytes
     if (this.#queuedBytes >= MESSAGE_BYTES) this.#flush()
   }
 
@@ -102,6 +119,7 @@ export class ClientSocket {
   /** Sends the queued responses, and closes the connection. @param reason ASCII text */
   close(code: number, reason: string): void {
     this.#flush()
+    this.#large.flush()
     this.#webSocket.close(code, reason.slice(0, REASON_BYTES_MAX))
     this.#destroySoon()
   }
@@ -120,6 +138,13 @@ export class ClientSocket {
       )
       this.#limitUnread()
     }
+  }
+
+  #writeLarge(frame: ServerFrame, onWritten: () => void): boolean {
+    if (!this.isOpen || this.#socket.destroyed) return false
+    this.#write(encodeServerMessage([frame]), onWritten)
+    this.#limitUnread()
+    return true
   }
 
   /** Without compression, `ws` writes each of its own frames at once, so this cannot interrupt one. */

@@ -2,7 +2,15 @@ import type { Socket } from 'node:net'
 import { type AttemptClock, CONNECTION } from '@sluice/contracts'
 import { arrivalsSeen, type Clock, TurnBudget } from '@sluice/foundation'
 import { BrokerError } from '@sluice/domain'
-import { cleanUpInSlices, type Confirmations, type RequestCounts, type Tracing } from '@sluice/service'
+import {
+  cleanUpInSlices,
+  type Confirmations,
+  type RequestCounts,
+  SMALL_RESPONSE_BYTES,
+  type Tracing,
+  type UnsentResponses,
+  whenWritten,
+} from '@sluice/service'
 import { type Reply, withChallenges } from '../managers/response.js'
 import type { ResponseEncoding } from './response-encoding.js'
 import { ForwardedRequest, type RequestDone } from './forwarded-request.js'
@@ -50,6 +58,7 @@ export class Forwarder {
   readonly #identities: RequestIdentities
   readonly #undelivered: Undelivered
   readonly #confirmations: Pick<Confirmations<Uint8Array>, 'responding'>
+  readonly #unsent: Pick<UnsentResponses, 'add'>
   readonly #deliveries: DeliveryWatch
   readonly #encode: ResponseEncoding
   readonly #requests: RequestCounts
@@ -66,6 +75,7 @@ export class Forwarder {
       identities,
       undelivered,
       confirmations,
+      unsent,
       encode,
       requests,
       tracing,
@@ -75,6 +85,7 @@ export class Forwarder {
       readonly identities: RequestIdentities
       readonly undelivered: Undelivered
       readonly confirmations: Pick<Confirmations<Uint8Array>, 'responding'>
+      readonly unsent: Pick<UnsentResponses, 'add'>
       readonly encode: ResponseEncoding
       readonly requests: RequestCounts
       readonly tracing?: Tracing | undefined
@@ -83,6 +94,7 @@ export class Forwarder {
     this.#limits = limits
     this.#undelivered = undelivered
     this.#confirmations = confirmations
+    this.#unsent = unsent
     this.#deliveries = new DeliveryWatch(undelivered, clock)
     this.#clock = clock
     this.#open = new OpenRequests(clock)
@@ -237,6 +249,7 @@ export class Forwarder {
       // The receipt is a view of the whole response, which it must not keep in memory.
       if (reply.isPending) this.#confirmations.responding(Buffer.from(receipt), response)
     }
+    if (reply.body.length > SMALL_RESPONSE_BYTES) this.#countUnsent(reply, exchange)
     const given = reply.status === 401 ? withChallenges(reply.headers, request.headers) : reply.headers
     const headers = [...given, 'content-length', String(reply.body.length), 'x-request-id', id]
     if (this.#stopping) headers.push('connection', 'close')
@@ -246,6 +259,15 @@ export class Forwarder {
     // Node joins a string to the head, and writes both at once. Latin-1 keeps every byte.
     if (reply.body.length <= JOINED_BYTES_MAX) response.end(reply.body.toString('latin1'), 'latin1')
     else response.end(reply.body)
+  }
+
+  /** A response that is cut off uses no delivery attempt. */
+  #countUnsent({ body, receipt = NO_RECEIPT }: Reply, { request, response }: Exchange): void {
+    const release = this.#unsent.add(request.socket, body.length)
+    whenWritten(response, (isSent) => {
+      release()
+      if (!isSent) this.#undelivered.add(Buffer.from(receipt))
+    })
   }
 }
 

@@ -1,10 +1,11 @@
 import type { StoredRecord } from '@sluice/domain'
 import { sizeOfRecord } from '../consume/fetched-records.js'
 import { MessageJson } from '../consume/message-json.js'
+import type { Demand } from '../responses/response-budget.js'
 import { mergeRecords } from './merged-records.js'
 
 /** The offsets [from, to) of a partition that a browse request scanned, and the partition's start and end offsets. */
-export interface ScannedRange {
+interface ScannedRange {
   readonly partition: string
   readonly start: number
   readonly from: number
@@ -16,19 +17,28 @@ export interface Found extends ScannedRange {
   readonly records: readonly StoredRecord[]
 }
 
+export interface Page {
+  /** Comma-separated JSON objects. */
+  readonly messages: Uint8Array
+  readonly count: number
+  readonly partitions: readonly ScannedRange[]
+}
+
 type Merged = ReturnType<typeof mergeRecords>
 
-/** A browse response ends with the message that makes it this large. */
+/** A browse response ends with the message that makes it this large, or earlier if memory is short. */
 export const RESPONSE_BYTES = 8 * 1024 * 1024
 
 /** Collects the partitions' results for one browse response, and keeps only the messages that can still be in it. */
 export class BrowsePage {
   readonly #messagesMax: number
+  readonly #bytesMax: number
   readonly #isForward: boolean
   /** Has holes for the partitions that are still being read. */
   #found: Found[] = []
 
-  constructor(messagesMax: number, isForward: boolean) {
+  constructor({ messagesMax, bytesMax }: Pick<Demand, 'messagesMax' | 'bytesMax'>, isForward: boolean) {
+    this.#bytesMax = bytesMax
     this.#messagesMax = messagesMax
     this.#isForward = isForward
   }
@@ -39,19 +49,16 @@ export class BrowsePage {
     if (found.records.length === 0) return
     const candidates = this.#candidates()
     let sizeBytes = 0
-    const end = candidates.findIndex(({ record }) => (sizeBytes += sizeOfRecord(record)) >= RESPONSE_BYTES)
+    const end = candidates.findIndex(({ record }) => (sizeBytes += sizeOfRecord(record)) >= this.#bytesMax)
     this.#keep(end === -1 ? candidates : candidates.slice(0, end + 1))
   }
 
-  /** Returns the messages as comma-separated JSON objects, and the scanned offset range of each partition. Runs as a task. */
-  *finish(): Generator<
-    number,
-    { readonly messages: Uint8Array; readonly partitions: readonly ScannedRange[] }
-  > {
+  /** Runs as a task. */
+  *finish(): Generator<number, Page> {
     const kept: Merged[number][] = []
     let sizeBytes = 0
     for (const candidate of this.#candidates()) {
-      if (sizeBytes >= RESPONSE_BYTES) break
+      if (sizeBytes >= this.#bytesMax) break
       yield sizeOfRecord(candidate.record) / 1024
       sizeBytes += sizeAsJson(candidate.record)
       kept.push(candidate)
@@ -65,6 +72,7 @@ export class BrowsePage {
     }
     return {
       messages: json.bytes,
+      count: json.count,
       partitions: this.#found.map(({ partition, start, from, to, end }) => ({
         partition,
         start,

@@ -5,11 +5,13 @@ import type { Clock, Task } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import { recordsOf, sizeOfRecord } from '../consume/fetched-records.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
-import { BrowsePage, type Found, type ScannedRange, RESPONSE_BYTES } from './browse-page.js'
+import type { Reservation, ResponseBudget } from '../responses/response-budget.js'
+import { BrowsePage, type Found, type Page, RESPONSE_BYTES } from './browse-page.js'
 
 interface BrowserParts {
   readonly directory: ConsumerDirectory
   readonly partitions: Pick<PartitionClient, 'read' | 'offsets' | 'position' | 'timeOffset' | 'likelyLeader'>
+  readonly responses: ResponseBudget
   readonly clock: Clock
   readonly timeoutMs: number
   readonly signal?: AbortSignal
@@ -18,6 +20,8 @@ interface BrowserParts {
 interface Search extends BrowseRequest {
   readonly task: Task
   readonly deadline: number
+  readonly reservation: Reservation
+  /** For each partition. */
   readonly bytesMax: number
   /** The last read of each lane. The reads of one lane run one at a time. */
   readonly lanes: Promise<unknown>[]
@@ -31,6 +35,8 @@ const SEARCH_MS = 5000
 const READS_AT_ONCE = 4
 const SEARCHED_AT_ONCE = 1000
 const SEARCHED_BYTES_AT_ONCE = 1024 * 1024
+/** The smallest read of a partition for a response that has shrunk. */
+const SHRUNK_BYTES_MIN = 64 * 1024
 
 /** Reads a topic's messages for inspection, without a consumer and without moving any cursor. */
 export class TopicBrowser {
@@ -54,23 +60,47 @@ export class TopicBrowser {
 
   /**
    * Reads one page.
-   * @throws BrokerError TOPIC_NOT_FOUND, PARTITION_NOT_FOUND; OFFSET_OUT_OF_RANGE for an offset past the end
+   * @throws BrokerError TOPIC_NOT_FOUND, PARTITION_NOT_FOUND; OFFSET_OUT_OF_RANGE for an offset past the end; OVERLOADED
    */
-  async browse(
-    request: BrowseRequest,
-    task: Task,
-  ): Promise<{ readonly messages: Uint8Array; readonly partitions: readonly ScannedRange[] }> {
-    const { topic, place, places, messagesMax } = request
+  async browse(request: BrowseRequest, task: Task): Promise<Page> {
+    const { responses } = this.#parts
+    const { topic, places, messagesMax } = request
     const partitions = places === undefined ? await this.#all(topic) : await this.#named(topic, places.keys())
     if (task.isDue(partitions.length)) await task.yield()
+    const reservation = await responses.reserve({
+      topic: `browse\n${topic}`,
+      messagesMax,
+      bytesMax: RESPONSE_BYTES,
+    })
+    let messageCount = 0
+    try {
+      const found = await this.#readPage(request, partitions, reservation, task)
+      messageCount = found.count
+      return found
+    } finally {
+      responses.release(reservation, messageCount)
+    }
+  }
+
+  async #readPage(
+    request: BrowseRequest,
+    partitions: readonly PartitionInfo[],
+    reservation: Reservation,
+    task: Task,
+  ): Promise<Page> {
+    const { place, places, messagesMax } = request
     const search = {
       ...request,
       task,
+      reservation,
       deadline: this.#parts.clock.monotonic() + SEARCH_MS,
-      bytesMax: Math.ceil(RESPONSE_BYTES / partitions.length),
+      bytesMax: Math.ceil(reservation.bytesMax / partitions.length),
       lanes: Array.from({ length: READS_AT_ONCE }, (): Promise<unknown> => Promise.resolve()),
     }
-    const page = new BrowsePage(messagesMax, place.kind === 'offset' || place.kind === 'time')
+    const page = new BrowsePage(
+      { messagesMax, bytesMax: reservation.bytesMax },
+      place.kind === 'offset' || place.kind === 'time',
+    )
     await Promise.all(
       partitions.map(async (partition, index) => {
         const found = await this.#search(partition, {
@@ -113,7 +143,7 @@ export class TopicBrowser {
   }
 
   async #search(partition: PartitionInfo, search: Search): Promise<Found> {
-    const { place, key, contains, messagesMax, deadline, bytesMax, lanes, task } = search
+    const { place, key, contains, messagesMax, deadline, reservation, bytesMax, lanes, task } = search
     const { groupId, name } = partition
     const { logStart: start, end } = await this.#parts.partitions.offsets(groupId, 0, this.#parts)
     const at = Math.max(await this.#positionOf(groupId, place, end), start)
@@ -128,7 +158,14 @@ export class TopicBrowser {
         },
       )
     const isForward = place.kind === 'offset' || place.kind === 'time'
-    let stepMessages = key === undefined && contains === undefined ? messagesMax : SEARCHED_AT_ONCE
+    const isSearch = key !== undefined || contains !== undefined
+    let stepMessages = isSearch ? SEARCHED_AT_ONCE : messagesMax
+    // A search keeps only its matches, and a backward read is repeated until its range fits.
+    const shrinks = !isSearch && isForward && reservation.bytesMax < RESPONSE_BYTES
+    const stepBytes = Math.min(
+      shrinks ? Math.max(bytesMax, SHRUNK_BYTES_MIN) : Infinity,
+      SEARCHED_BYTES_AT_ONCE,
+    )
     const origin = isForward ? at : Math.min(at, end)
     let [from, to, sizeBytes] = [origin, origin, 0]
     let records: readonly StoredRecord[] = []
@@ -137,7 +174,7 @@ export class TopicBrowser {
         ? [to, Math.min(to + stepMessages, end)]
         : [Math.max(from - stepMessages, start), from]
       const reading = lanes.shift()!.then(async () => {
-        const all = await this.#read(groupId, [first, last], isForward, task)
+        const all = await this.#read(groupId, [first, last], { isForward, bytesMax: stepBytes }, task)
         return { ...all, records: await task.run(matchesOf(all.records, search)) }
       })
       lanes.push(reading)
@@ -148,7 +185,10 @@ export class TopicBrowser {
       // Small steps would take too long to cross a gap.
       if (some.length === 0) stepMessages = Math.max(stepMessages, SEARCHED_AT_ONCE)
       records = isForward ? [...records, ...some] : [...some, ...records]
-      sizeBytes += some.reduce((sum, record) => sum + sizeOfRecord(record), 0)
+      const length = some.reduce((sum, record) => sum + sizeOfRecord(record), 0)
+      // The page drops whatever exceeds its size.
+      if (reservation.filledBytes < RESPONSE_BYTES) reservation.fill([{ length }])
+      sizeBytes += length
       if (records.length >= messagesMax || sizeBytes >= bytesMax) break
       if (this.#parts.clock.monotonic() >= deadline) break
     }
@@ -167,13 +207,13 @@ export class TopicBrowser {
   async #read(
     raftGroupId: PartitionInfo['groupId'],
     [first, last]: readonly [number, number],
-    isForward: boolean,
+    { isForward, bytesMax }: { readonly isForward: boolean; readonly bytesMax: number },
     task: Task,
   ): Promise<{ readonly from: number; readonly to: number; readonly records: readonly StoredRecord[] }> {
     for (let from = first; ; from = Math.ceil((from + last) / 2)) {
       const response = await this.#parts.partitions.read(
         raftGroupId,
-        { offset: from, messagesMax: last - from, bytesMax: SEARCHED_BYTES_AT_ONCE },
+        { offset: from, messagesMax: last - from, bytesMax },
         this.#parts,
       )
       if (!isForward && response.to < last && from < last - 1) continue

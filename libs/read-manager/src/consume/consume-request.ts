@@ -5,6 +5,8 @@ import type { Caller, CallerWatch } from './caller.js'
 
 export interface ConsumeInFlight extends ConsumerIdentity {
   readonly messagesMax: number
+  /** The size at which the response ends, if it is below the read manager's limit. */
+  readonly bytesMax?: number
   readonly waitMs: number
   /** The worker is processing other messages, so it must not receive a last attempt that has to run alone. */
   readonly hasOthers?: true | undefined

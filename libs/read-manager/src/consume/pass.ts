@@ -3,6 +3,7 @@ import { BrokerError, type StoredRecord } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
+import type { Reservation } from '../responses/response-budget.js'
 import { type FetchIdentity, identityOf, type PassRequest } from './consume-request.js'
 import { sizeOfRecord } from './fetched-records.js'
 import { LookAhead } from './look-ahead.js'
@@ -21,10 +22,10 @@ export interface PassParts {
     readonly timeoutMs: number
     /** How long to wait for one partition before reading the others. */
     readonly partitionTimeoutMs: number
-    /** Approximate. */
-    readonly responseBytesMax: number
   }
 }
+
+type PassReservation = Pick<Reservation, 'bytesMax' | 'waitedMs' | 'fill'>
 
 /** How an ack mode reads from a partition. */
 export interface PartitionSource {
@@ -55,6 +56,8 @@ export const RETRY_MS_MIN = 500
 export class Pass {
   readonly request: PassRequest
   readonly messages: MessageJson
+  /** Counts the batches that arrive from the brokers. */
+  readonly reservation: PassReservation
   /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped = new Map<string, number>()
   /** The Raft groups whose responses were lost, and which may have marked messages as delivered. */
@@ -72,12 +75,13 @@ export class Pass {
   #isStopped = false
   #fatal: Error | undefined
 
-  constructor(parts: PassParts, request: PassRequest) {
+  constructor(parts: PassParts, request: PassRequest, reservation: PassReservation) {
     this.#parts = parts
     this.request = request
     this.messages = new MessageJson({ isBinary: request.isBinary === true })
-    this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
-    this.#bytesLeft = parts.limits.responseBytesMax
+    this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs - reservation.waitedMs
+    this.reservation = reservation
+    this.#bytesLeft = reservation.bytesMax
   }
 
   /** The error that keeps the consume request from reporting the topic as empty. */

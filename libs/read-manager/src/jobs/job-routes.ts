@@ -8,6 +8,8 @@ import type { LongPoll } from '../consume/long-poll.js'
 import { MessageJson } from '../consume/message-json.js'
 import type { ConsumerDirectory } from '../consumer-directory.js'
 import { callerOf } from '../http-request.js'
+import { admitResponse } from '../responses/http-responses.js'
+import type { ResponseBudget } from '../responses/response-budget.js'
 import { cancelJobs } from './bulk-cancellation.js'
 import { discardJobs } from './bulk-discard.js'
 import { promoteJobs } from './bulk-promotion.js'
@@ -31,10 +33,11 @@ interface JobRouteParts extends Pick<ManagerParts, 'cluster' | 'clock'> {
   readonly directory: ConsumerDirectory
   readonly longPoll: LongPoll
   readonly polls: JobPolls
+  readonly responses: ResponseBudget
   readonly timeoutMs: number
 }
 
-export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRouteParts): void {
+export function addJobRoutes(app: FastifyInstance, { cluster, responses, ...shared }: JobRouteParts): void {
   const { metadata, partitions, leaseClient } = cluster
   const jobKeys = new JobKeys({ metadata, partitions })
   const jobDirectory = new JobDirectory(metadata, jobKeys)
@@ -51,6 +54,7 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     signal: abandonmentOf(raw),
   })
   serve(app, API.listJobs, async (request, http, reply) => {
+    await admitResponse(responses, request.topic, reply)
     const listParts = { ...partsFor(reply), failedJobs }
     const page = await listJobs(listParts, request)
     if (!request.includesData) return page
@@ -71,6 +75,7 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
     return { job: detailed ?? (await statuses.status({ ...request, waitMs: 0 }, callerOf(reply))) }
   })
   serve(app, API.getJobData, async (request, http, reply) => {
+    await admitResponse(responses, request.topic, reply)
     const record = await readJobData({ ...partsFor(reply), failedJobs }, request, scopeCheckOf(http))
     const task = taskOf(http)
     if (task.isDue((record.value?.length ?? 0) / 1024)) await task.yield()
@@ -82,9 +87,10 @@ export function addJobRoutes(app: FastifyInstance, { cluster, ...shared }: JobRo
   serve(app, API.cancelJob, async (request, http) => ({
     job: await commands.cancel(request, scopeCheckOf(http)),
   }))
-  serve(app, API.getDelayedMessage, async (request) =>
-    scheduledContentOf(await readDelayedMessage(parts, request)),
-  )
+  serve(app, API.getDelayedMessage, async (request, _http, reply) => {
+    await admitResponse(responses, request.topic, reply)
+    return scheduledContentOf(await readDelayedMessage(parts, request))
+  })
   serve(app, API.promoteJob, async (request, http, reply) => {
     scopeCheckOf(http)('publish', request.topic)
     return { job: await promoteJob(parts, request, callerOf(reply)) }

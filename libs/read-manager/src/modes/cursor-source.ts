@@ -137,6 +137,7 @@ export class CursorSource implements PartitionSource {
 
   async #decode({ groupId }: PartitionInfo, response: FetchResponse): Promise<Fetched> {
     this.#hasPending ||= response.hasPending === true
+    this.#pass.reservation.fill(response.batches)
     try {
       const records = (await recordsIn(response.batches, [response]))[0]!
       if (records.length === 0) this.#cursors.set(groupId, response.cursor)

@@ -84,6 +84,7 @@ export class LeasedMessages {
   ): Promise<{ readonly live: readonly LeasedMessage[]; readonly moved: Promise<void> }> {
     const pass = this.#pass
     const { consumer, requestId } = pass.request
+    pass.reservation.fill(response.batches)
     // A partition that is asked again under the same request id repeats its count.
     if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
     const messages = await messagesOf(partition, response)

@@ -15,7 +15,6 @@ interface PushParts {
   readonly members: Pick<MemberPartitions, 'readBy' | 'watch'>
   readonly longPoll: LongPoll
   readonly clock: Clock
-  readonly responseBytesMax: number
 }
 
 /**
@@ -79,8 +78,9 @@ export class PushWaits {
   async wait(
     request: PassRequest & { readonly caller: CallerWatch },
     timeoutMs: number,
+    bytesMax: number,
   ): Promise<PushResult> {
-    const { directory, leaseClient, members, longPoll, clock, responseBytesMax } = this.#parts
+    const { directory, leaseClient, members, longPoll, clock } = this.#parts
     const { consumer, member, caller, messagesMax, startedMs } = request
     const opened: Subscription[] = []
     let partitionCount = 0
@@ -94,7 +94,7 @@ export class PushWaits {
           .map(({ groupId }) => groupId)
         partitionCount = raftGroupIds.length
         const call = {
-          request: leaseRequestOf(request, { messagesMax, bytesMax: responseBytesMax }),
+          request: leaseRequestOf(request, { messagesMax, bytesMax }),
           waitMs: SUBSCRIPTION_MS,
           waitedMs: Math.round(clock.monotonic() - startedMs),
         }

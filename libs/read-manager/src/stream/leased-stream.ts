@@ -31,6 +31,8 @@ export interface LeasedStreamRequest {
   readonly member: string | undefined
 }
 
+/** A stream reads on only when its client has taken the last write, so a stalled one holds this much, or one batch. */
+const WRITE_BYTES_MAX = 256 * 1024
 /** The heartbeat interval of a member whose stream is at `messagesMax`. */
 const HEARTBEAT_MS = 1000
 /** The pause after an empty response while a job is deferred. Long polls return at once then, so the stream would spin. */
@@ -96,6 +98,7 @@ export class LeasedStream {
         ...identity,
         requestId,
         messagesMax,
+        bytesMax: WRITE_BYTES_MAX,
         member,
         hasOthers: this.#unsettled.count > 0 || undefined,
         defersLast,

@@ -75,9 +75,12 @@ export class LeasePass {
     this.#order = chooseOrder(this.#parts, this.#ranges, parts.keyQueues)
   }
 
-  /** Leases the consumer's next messages, including any that are due for the dead-letter topic. */
-  leaseNext(): Promise<LeaseResponse> {
-    return this.#run('next')
+  /**
+   * Leases the consumer's next messages, including any that are due for the dead-letter topic.
+   * @param onChosen called with the response's size before the commit, and synchronously if no step has to wait
+   */
+  leaseNext(onChosen?: (sizeBytes: number) => void): Promise<LeaseResponse> {
+    return this.#run('next', onChosen)
   }
 
   /** Leases only messages that are due for the dead-letter topic. */
@@ -85,7 +88,7 @@ export class LeasePass {
     return this.#run('dead')
   }
 
-  async #run(wanted: 'next' | 'dead'): Promise<LeaseResponse> {
+  async #run(wanted: 'next' | 'dead', onChosen?: (sizeBytes: number) => void): Promise<LeaseResponse> {
     const { leader, request, leased } = this.#parts
     const { consumerId, bytesMax } = request
     try {
@@ -102,6 +105,7 @@ export class LeasePass {
         if (resuming !== undefined) await resuming
         this.#checkNotOvertaken()
       }
+      onChosen?.(leased.bytes)
     } finally {
       await leased.committed()
     }

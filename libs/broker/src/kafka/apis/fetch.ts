@@ -3,6 +3,7 @@ import { delay, onAbort, systemClock, TurnBudget } from '@sluice/foundation'
 import { ErrorCode, FETCH, type RequestOf, type ResponseOf } from '@sluice/kafka-protocol'
 import type { MessageRange } from '../../delivery/reading/gaps.js'
 import { readableEnd } from '../../delivery/reading/partition-reader.js'
+import { allowedBytes, RESPONSE_ROOM } from '../../delivery/response-room.js'
 import type { PartitionReplica } from '../../replica/partition-replica.js'
 import { handle, type Handler, type RequestContext } from '../handler.js'
 import { KafkaError } from '../kafka-errors.js'
@@ -29,12 +30,6 @@ const MIB = 1024 * 1024
 const RESPONSE_BYTES_MAX = 8 * MIB
 /** While all drafts together are larger, a fetch that has messages does not wait for more. */
 const WAITING_BYTES_MAX = 16 * MIB
-/** While drafts and unsent responses are larger, responses shrink to `TIGHT_BYTES`, or to one batch. */
-const MEMORY_TIGHT_BYTES = 32 * MIB
-const TIGHT_BYTES = 64 * 1024
-/** While they are larger than this, a response has at most `EXEMPT_BYTES` of cached messages, and other fetches wait. */
-const MEMORY_BYTES_MAX = 48 * MIB
-const EXEMPT_BYTES = 16 * 1024
 const MEMORY_RETRY_MS = 25
 /** A fetch that has messages reads no further partitions after this time. */
 const READ_MS_MAX = 500
@@ -166,7 +161,8 @@ class Fetching {
       (bytesMax <= 0 || draft.skippedBytes > RESPONSE_BYTES_MAX || this.#parts.clock.monotonic() > deadline)
     if (
       isDone ||
-      (this.#usedBytes(draft) > MEMORY_BYTES_MAX && replica.recent.read(source.offset, 1, 1) === undefined)
+      (this.#usedBytes(draft) > RESPONSE_ROOM.fullBytes &&
+        replica.recent.read(source.offset, 1, 1) === undefined)
     ) {
       leaveOut(draft, source)
       return
@@ -185,7 +181,10 @@ class Fetching {
     // The first messages of a response may exceed the client's limits, so that it always makes progress.
     const isTooLarge = draft.heldBytes > 0 && sizeBytes > bytesMax
     // Other fetches may have taken the memory during the read.
-    if (isTooLarge || (sizeBytes > EXEMPT_BYTES && this.#usedBytes(draft) > MEMORY_BYTES_MAX)) {
+    if (
+      isTooLarge ||
+      (sizeBytes > RESPONSE_ROOM.exemptBytes && this.#usedBytes(draft) > RESPONSE_ROOM.fullBytes)
+    ) {
       if (isTooLarge) draft.skippedBytes += sizeBytes
       leaveOut(draft, source)
       return
@@ -208,9 +207,7 @@ class Fetching {
   }
 
   #roomFor(draft: Draft, source: Source): number {
-    const used = this.#usedBytes(draft)
-    const allowed =
-      used > MEMORY_BYTES_MAX ? EXEMPT_BYTES : used > MEMORY_TIGHT_BYTES ? TIGHT_BYTES : Infinity
+    const allowed = allowedBytes(this.#usedBytes(draft))
     return Math.min(Math.min(draft.bytesMax, allowed) - draft.heldBytes, source.bytesMax - source.sizeBytes)
   }
 

@@ -34,7 +34,6 @@ export {
   ADMISSION_LIMITS,
   cleanUpInSlices,
   clientDisconnected,
-  DroppedRequest,
   openAdmission,
 } from './open-admission.js'
 export { limitOperations, serve } from './serve-operation.js'

@@ -3,6 +3,7 @@ import { connect, type Socket } from 'node:net'
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { CLIENT_UNSENT_LIMITS } from '@sluice/service'
+import { Api } from '../../../src/harness/api.js'
 import { countOf, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
@@ -44,10 +45,8 @@ async function messagesOf(response: Promise<Record<string, unknown>>): Promise<M
   return messages.map(({ offset, delivery_count = 1 }) => ({ offset, delivery_count }))
 }
 
-const consume = (consumer_id: number, fields: object = {}): Promise<Message[]> =>
-  messagesOf(
-    cluster.api.must('POST', '/consumer/consume', { topic, consumer_id, max_messages: 100, ...fields }),
-  )
+const consume = (consumer_id: number, fields: object = {}, api = cluster.api): Promise<Message[]> =>
+  messagesOf(api.must('POST', '/consumer/consume', { topic, consumer_id, max_messages: 100, ...fields }))
 
 const firstDeliveries = (count: number): Message[] =>
   Array.from({ length: count }, (_, offset) => ({ offset, delivery_count: 1 }))
@@ -81,13 +80,18 @@ test.each([
 test('60 clients without a group all read a backlog of large messages', async () => {
   const meter = await start(80)
   const browse = (): Promise<Message[]> =>
-    messagesOf(cluster.api.must('GET', `/topics/${topic}/messages?offset=0&max_messages=100`))
+    messagesOf(cluster.api.must('GET', `/topics/${topic}/messages?partition=1&offset=0&max_messages=100`))
   expect(await expectServed(meter, () => Array.from({ length: 60 }, browse))).toBeLessThan(200 * MIB)
 })
 
 test('one large message reaches the waiting workers of 150 groups, and only a part is pushed', async () => {
   const meter = await start(0)
-  const waiting = (await register(150, 'each')).map((id) => consume(id, { wait_ms: 30_000 }))
+  const waiting = (await register(150, 'each')).map((id) => {
+    // One `Api` has too few connections.
+    const api = new Api(cluster.simulated.loadBalancers[0]!.port)
+    onCleanup(() => api.close())
+    return consume(id, { wait_ms: 30_000 }, api)
+  })
   await delay(1000)
   const traffic = await meter.during(async () => {
     await sluice.publish(topic, 'x'.repeat(900_000))

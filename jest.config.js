@@ -45,6 +45,7 @@ const SANDBOXED = [
   'libs/raft/test/objects/',
   'libs/raft/test/wal/throttle.medium.test.ts',
   'libs/read-manager/test/dead-letter-sweep.test.ts',
+  'libs/read-manager/test/response-budget.test.ts',
   'libs/rpc/test/pending-requests.test.ts',
   'libs/service/test/relayed-requests.test.ts',
   'libs/service/test/stall-watch.test.ts',

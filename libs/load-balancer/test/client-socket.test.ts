@@ -27,7 +27,8 @@ beforeEach(async () => {
   await once(server, 'listening')
   budget = new ByteBudget(MIB)
   clock = new ManualClock()
-  unsent = []
+  // An earlier test's connection may still report to its own list.
+  const reported: number[] = (unsent = [])
   responses = new UnsentResponses()
   server.once('connection', (webSocket, request: IncomingMessage) => {
     accepted = webSocket
@@ -35,7 +36,7 @@ beforeEach(async () => {
       budget,
       unsent: responses,
       clock,
-      onUnsent: (id) => void unsent.push(id),
+      onUnsent: (id) => void reported.push(id),
     })
   })
   client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)

@@ -162,10 +162,6 @@ export class TopicBrowser {
     let stepMessages = isSearch ? SEARCHED_AT_ONCE : messagesMax
     // A search keeps only its matches, and a backward read is repeated until its range fits.
     const shrinks = !isSearch && isForward && reservation.bytesMax < RESPONSE_BYTES
-    const stepBytes = Math.min(
-      shrinks ? Math.max(bytesMax, SHRUNK_BYTES_MIN) : Infinity,
-      SEARCHED_BYTES_AT_ONCE,
-    )
     const origin = isForward ? at : Math.min(at, end)
     let [from, to, sizeBytes] = [origin, origin, 0]
     let records: readonly StoredRecord[] = []
@@ -173,6 +169,8 @@ export class TopicBrowser {
       const [first, last] = isForward
         ? [to, Math.min(to + stepMessages, end)]
         : [Math.max(from - stepMessages, start), from]
+      const leftBytes = shrinks ? Math.max(bytesMax - sizeBytes, SHRUNK_BYTES_MIN) : Infinity
+      const stepBytes = Math.min(leftBytes, SEARCHED_BYTES_AT_ONCE)
       const reading = lanes.shift()!.then(async () => {
         const all = await this.#read(groupId, [first, last], { isForward, bytesMax: stepBytes }, task)
         return { ...all, records: await task.run(matchesOf(all.records, search)) }

@@ -87,7 +87,7 @@ export function whenWritten(response: ServerResponse, done: (isSent: boolean) =>
     response.off('finish', end)
     socket.off('close', end)
     // Node also finishes a response whose write it has abandoned.
-    done(!socket.destroyed && socket.errored === null)
+    done(!socket.destroyed && !socket.errored)
   }
   // Must run before the HTTP server's own listener, which may close the connection.
   response.prependListener('finish', end)

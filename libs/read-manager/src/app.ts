@@ -161,8 +161,9 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     attemptClock,
-    serve: ({ app, browsers, secret, relay }) => {
+    serve: ({ app, browsers, secret, relay, admission }) => {
       responses.outlets = watchOutlets(app, relay)
+      responses.admission = admission
       const commands = new StreamCommands({ offsets, settlement, logger })
       const webSockets = new WebSocketStreams({
         streams,

@@ -68,6 +68,12 @@ test('concurrent large responses shrink or wait, stay within the budget, and are
   expect(granted[100]!.bytesMax).toBe(RESPONSE_LIMITS.shrunkBytes)
 })
 
+test('a browse leaves a share for the requests that wait for admission, unlike a consume request', () => {
+  budget.admission = { queuedCount: 100 }
+  expect(now({ ...large, sharesWithQueued: true }).bytesMax).toBe(RESPONSE_LIMITS.shrunkBytes)
+  expect(now(large).bytesMax).toBe(8 * MIB)
+})
+
 test('a small response does not wait for large ones, and topics take turns', async () => {
   respond(now({ ...large, topic: 'images' }), 100_000)
   await request(large, 500)

@@ -79,6 +79,7 @@ export interface ManagerRole {
 
 interface ManagerServer {
   readonly app: FastifyInstance
+  readonly admission: { readonly queuedCount: number }
   readonly relay: ReturnType<typeof createRelayServer>
   readonly browsers: BrowserGuard
   readonly secret: SecretGuard
@@ -215,8 +216,9 @@ async function createServer(
   const secret = new SecretGuard(config.credentials.secrets, cluster.metadata)
   secret.attach(app)
   guardHttp(app, access)
+  const admission = openAdmission(kind.component, ADMISSION_LIMITS.manager, metrics)
   limitOperations(app, {
-    admission: openAdmission(kind.component, ADMISSION_LIMITS.manager, metrics),
+    admission,
     ownerOf: (http) => callerOf(http)?.name ?? '',
   })
   // Closing waits for every request in flight, so the role's components are idle when they close.
@@ -245,7 +247,7 @@ async function createServer(
   )
   relay.attach(app.server)
   closers.add('relayed requests', () => relay.close())
-  return { app, browsers, secret, relay }
+  return { app, browsers, secret, relay, admission }
 }
 
 function nameOf({ component }: ManagerKind): string {

@@ -31,6 +31,8 @@ export interface Demand {
   readonly topic: string
   readonly messagesMax: number
   readonly bytesMax: number
+  /** Also leaves a share for the requests that wait for admission, which would time out behind full responses. */
+  readonly sharesWithQueued?: true
 }
 
 /** What the last response of a topic received from the brokers. */
@@ -88,6 +90,7 @@ export class Reservation {
 export class ResponseBudget {
   /** Set once the process serves requests. */
   outlets: Outlets = { unsentBytes: 0, clientUnsentBytes: 0 }
+  admission: { readonly queuedCount: number } = { queuedCount: 0 }
   readonly #waitMsMax: number
   readonly #built = { bytes: 0 }
   readonly #sizes = new Map<string, Sizes>()
@@ -179,7 +182,8 @@ export class ResponseBudget {
     const { shrunkBytes } = RESPONSE_LIMITS
     if (queue === this.#small)
       return new Reservation(topic, Math.min(demand.bytesMax, shrunkBytes), 0, queue.current, this.#built)
-    const others = queue.count + queue.waitingCount
+    const queued = demand.sharesWithQueued === true ? this.admission.queuedCount : 0
+    const others = queue.count + queue.waitingCount + queued
     // The shares of a steady load add up to half of the budget, which leaves room for a burst.
     let share = RESPONSE_LIMITS.bytesMax / (2 * (others + 1))
     if (others > 0) share = Math.min(share, 2 * (this.#expectedBytes(demand) ?? Infinity))

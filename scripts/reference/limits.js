@@ -6,6 +6,7 @@ import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
 import { KAFKA_BUDGETS } from './limits/kafka-budgets.js'
 import { PROCESS_LIMITS } from './limits/process-limits.js'
 import { QUEUED_REQUESTS } from './limits/queued-requests.js'
+import { RESPONSE_BUDGETS } from './limits/response-budgets.js'
 
 const DEFAULTS = {
   config: readBrokerConfig({ BROKER_DATA_DIR: '.', BROKER_DATABASE_URL: 'postgres://localhost/sluice' }),
@@ -53,6 +54,7 @@ export default async function generate() {
       ...sections,
       PROCESS_LIMITS,
       QUEUED_REQUESTS,
+      RESPONSE_BUDGETS,
       ...KAFKA_BUDGETS,
     ].join('\n\n'),
   }

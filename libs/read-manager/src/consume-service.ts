@@ -17,6 +17,7 @@ import { manualAck } from './modes/manual-ack.js'
 import type { Delivery, Mode, ModeParts } from './modes/mode.js'
 import type { PushWaits } from './modes/push-waits.js'
 import { timeOrdered } from './modes/time-ordered.js'
+import type { Demand, Reservation, ResponseBudget } from './responses/response-budget.js'
 
 export interface Consumed extends Omit<Delivery, 'watch'> {
   /** As of the delivery. */
@@ -39,6 +40,9 @@ interface ConsumeParts extends ModeParts {
   readonly longPoll: LongPoll
   readonly pushWaits: PushWaits
   readonly permits: RatePermits
+  readonly responses: ResponseBudget
+  /** Approximate. */
+  readonly responseBytesMax: number
   readonly attemptClock: AttemptClock
   readonly random: Random
 }
@@ -65,10 +69,11 @@ export class ConsumeService {
    * earlier attempt before the pause.
    * @throws BrokerError TOPIC_NOT_FOUND, CONSUMER_NOT_FOUND, CONSUMER_TOPIC_MISMATCH, OFFSET_OUT_OF_RANGE; NO_QUORUM,
    * TIMEOUT and others if a partition was unavailable and no other had messages; MANAGER_UNAVAILABLE if the client
-   * disconnected before the request started
+   * disconnected before the request started; OVERLOADED if other responses left no room in time
    */
   async consume(request: ConsumeInFlight): Promise<Consumed> {
-    const { directory, activity, longPoll, pushWaits, counts, clock } = this.#parts
+    const { directory, activity, longPoll, pushWaits, responses, responseBytesMax, counts, clock } =
+      this.#parts
     const { messagesMax, hasOthers, defersLast, member, requestId, isBinary = false } = request
     const startedMs = clock.monotonic()
     const attempt = request.attempt ?? this.#newAttempt()
@@ -78,6 +83,8 @@ export class ConsumeService {
     // A client that has disconnected may already have received its messages through another read manager.
     if (!(await caller.isThere())) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
+    const bytesMax = Math.min(request.bytesMax ?? Infinity, responseBytesMax)
+    const demand: Demand = { topic: request.topic, messagesMax, bytesMax }
     let pushed: PushResult | undefined
     let place: Place | undefined
     let awaitsTurn = false
@@ -125,19 +132,38 @@ export class ConsumeService {
           // A request that is going to wait needs no proof that the partitions are empty now.
           if (
             (isDirect || (!caller.gone && pushWaits.accepts(consumer, true))) &&
-            !pushWaits.hasBacklog(consumer)
+            !pushWaits.hasBacklog(consumer) &&
+            !responses.lacksRoom(demand)
           ) {
-            pushed = await pushWaits.wait(passRequest, leftMs())
+            pushed = await pushWaits.wait(passRequest, leftMs(), bytesMax)
             continue
           }
         }
         if (place?.hasTurn === true && leftMs() <= 0) place.retire()
+        // The wait has ended before the request's turn, and another request has found the partitions empty.
+        const takesNothing =
+          place?.hasTurn === false && pushed === undefined && (caller.gone || (await place.isProvenEmpty()))
+        // A lease must not run out in the queue.
+        const mayHoldLeases = pushed !== undefined && pushed.leased.size + pushed.inDoubt.size > 0
+        let reservation =
+          mayHoldLeases || takesNothing
+            ? responses.reserveAtOnce(demand)
+            : responses.reserve(demand, Math.max(leftMs(), 0))
+        if (reservation instanceof Promise) {
+          ;[reservation, consumer] = await this.#afterQueue(reservation, request)
+          passRequest.consumer = consumer
+        }
         const elapsedMs = Math.floor(clock.monotonic() - startedMs)
-        const { pass, delivery } = await (place !== undefined
-          ? this.#readInLine(passRequest, place)
-          : consumer.leases?.rateLimit !== undefined
-            ? this.#readWithPermits(passRequest)
-            : this.#read(passRequest))
+        let read: Read | undefined
+        try {
+          if (takesNothing) read = await this.#read(asPaused(passRequest), reservation)
+          else if (place !== undefined) read = await this.#readForLine(passRequest, place, reservation)
+          else if (consumer.leases?.rateLimit === undefined) read = await this.#read(passRequest, reservation)
+          else read = await this.#readWithPermits(passRequest, reservation)
+        } finally {
+          responses.release(reservation, read?.pass.messages.count ?? 0)
+        }
+        const { pass, delivery } = read
         const { messages, skipped } = pass
         if (consumer.leases !== undefined) pushWaits.notePass(pass)
         // Partitions report deleted messages only once, so that report is returned without waiting for messages.
@@ -162,8 +188,8 @@ export class ConsumeService {
         place?.foundNothing()
         awaitsTurn = place?.hasTurn === false
         if (awaitsTurn) continue
-        if (!hasFailed && pushWaits.accepts(consumer, true))
-          pushed = await pushWaits.wait(passRequest, timeoutMs)
+        if (!hasFailed && pushWaits.accepts(consumer, true) && !responses.lacksRoom(demand))
+          pushed = await pushWaits.wait(passRequest, timeoutMs, bytesMax)
         else await longPoll.wait(consumer, delivery.watch, { timeoutMs, caller })
       }
     } finally {
@@ -173,6 +199,20 @@ export class ConsumeService {
 
   undelivered(receipt: DeliveryReceipt | undefined): void {
     if (receipt !== undefined) this.#parts.requeues.addDelivery(receipt)
+  }
+
+  /** Looks the consumer up again, because it may have changed while the request waited for room. */
+  async #afterQueue(
+    reserving: Promise<Reservation>,
+    request: ConsumeInFlight,
+  ): Promise<readonly [Reservation, ConsumerInfo]> {
+    const reservation = await reserving
+    try {
+      return [reservation, await this.#parts.directory.reader(request)]
+    } catch (error) {
+      this.#parts.responses.release(reservation, 0)
+      throw error
+    }
   }
 
   /** Numbers a request that no load balancer has numbered, with a random part within the millisecond. */
@@ -188,12 +228,10 @@ export class ConsumeService {
     )
   }
 
-  /** Reads the partitions once, unless the request's wait has ended before its turn, and another has found them empty. */
-  async #readInLine(request: PassRequest, place: Place): Promise<Read> {
+  /** Reads the partitions once, and lets the line's other requests learn whether they were empty. */
+  #readForLine(request: PassRequest, place: Place, reservation: Reservation): Promise<Read> {
     const { consumer, caller, pushed } = request
-    if (!place.hasTurn && pushed === undefined && (caller.gone || (await place.isProvenEmpty())))
-      return this.#read(asPaused(request))
-    const reading = this.#readWithPermits(request)
+    const reading = this.#readWithPermits(request, reservation)
     if (pushed !== undefined || consumer.isPaused === true) return reading
     place.share(
       reading.then(
@@ -212,7 +250,7 @@ export class ConsumeService {
   }
 
   /** Reads the partitions once, for as many messages as the consumer's rate limit, if any, permits now. */
-  async #readWithPermits(request: PassRequest): Promise<Read> {
+  async #readWithPermits(request: PassRequest, reservation: Reservation): Promise<Read> {
     const { permits } = this.#parts
     const { consumer, pushed } = request
     if (
@@ -220,15 +258,15 @@ export class ConsumeService {
       consumer.isPaused === true ||
       (pushed?.leased.size ?? 0) > 0
     )
-      return this.#read(request)
+      return this.#read(request, reservation)
     const { granted, retryAfterMs } = await permits.take(consumer, request.messagesMax)
     if (granted > 0) {
-      const read = await this.#read({ ...request, messagesMax: granted })
+      const read = await this.#read({ ...request, messagesMax: granted }, reservation)
       await permits.refund(consumer, granted - read.pass.messages.count)
       return read
     }
     // Like a paused consumer, a throttled one still looks up what an earlier attempt of its request received.
-    const read = await this.#read(asPaused(request))
+    const read = await this.#read(asPaused(request), reservation)
     const watch: Delivery['watch'] = (wake) => {
       const timer = systemClock.setTimeout(wake, retryAfterMs)
       return [() => systemClock.clearTimeout(timer)]
@@ -237,8 +275,8 @@ export class ConsumeService {
   }
 
   /** Reads the partitions once. @throws the error of a partition that failed, if no other one had messages */
-  async #read(request: PassRequest): Promise<Read> {
-    const pass = new Pass(this.#parts, request)
+  async #read(request: PassRequest, reservation: Reservation): Promise<Read> {
+    const pass = new Pass(this.#parts, request, reservation)
     const delivery = await modeOf(pass.request.consumer)(this.#parts, pass)
     const failure = pass.messages.count > 0 ? undefined : pass.failure
     if (failure === undefined) return { pass, delivery }

@@ -76,6 +76,7 @@ const ROWS = [
   ],
   ['long_polls_per_partition', 'Long polls at one partition', WAITERS_MAX, FAILS],
   ['awaited_jobs_per_partition', 'Jobs of one partition that long polls wait for', WATCHED_JOBS_MAX, FAILS],
+  ['response_bytes', '[Responses](#responses-in-memory) per read manager', 'See below', FAILS],
   ['queued_requests', '[Queued requests](#queued-requests) per process', 'See below', FAILS],
 ]
 

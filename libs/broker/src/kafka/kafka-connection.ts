@@ -11,7 +11,13 @@ import {
   SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
 import { BrokerError } from '@sluice/domain'
-import { type ClientState, PROGRESS_LIMITS, transferredBytesOf } from '@sluice/service'
+import {
+  type ClientState,
+  PROGRESS_LIMITS,
+  type ResponseMemory,
+  type Sender,
+  transferredBytesOf,
+} from '@sluice/service'
 import type { Logger } from 'pino'
 import type { KafkaAccess } from './kafka-access.js'
 import { KafkaClient } from './kafka-client.js'
@@ -19,7 +25,6 @@ import { KafkaError } from './kafka-errors.js'
 import type { PendingLogins } from './pending-logins.js'
 import type { MemoryHolder, RequestMemory } from './request-memory.js'
 import type { RequestRouter } from './request-router.js'
-import type { ResponseMemory, Sender } from './response-memory.js'
 import { SaslSession } from './sasl-session.js'
 
 export interface ConnectionParts {

@@ -11,6 +11,7 @@ import {
   detectTls,
   isPublicHost,
   sentBytesOf,
+  ResponseMemory,
 } from '@sluice/service'
 import type { Logger } from 'pino'
 import type { BrokerConfig } from '../config.js'
@@ -21,7 +22,6 @@ import { IDLE_MS, KafkaConnection } from './kafka-connection.js'
 import { PendingLogins } from './pending-logins.js'
 import { RequestMemory } from './request-memory.js'
 import type { RequestRouter } from './request-router.js'
-import { ResponseMemory } from './response-memory.js'
 
 interface Parts {
   readonly config: Pick<BrokerConfig, 'kafka' | 'advertisedHost' | 'credentials'>

@@ -1,6 +1,5 @@
 import { noteLimitReached } from '@sluice/foundation'
-import { type BudgetHolder, ProgressWatch } from '@sluice/service'
-import { type Holder, Usage } from './usage.js'
+import { type BudgetHolder, type Holder, ProgressWatch, Usage } from '@sluice/service'
 
 export interface MemoryHolder extends Holder, BudgetHolder {
   /** The bytes of an incomplete request that have not been read yet. */

@@ -9,7 +9,7 @@ interface WithHandle {
  * when a whole write ends, so this reads the handle, as Node's own socket timeout does.
  */
 export function sentBytesOf(socket: Socket): number {
-  const handle = (socket as WithHandle)._handle
+  const handle = (tcpSocketOf(socket) as WithHandle)._handle
   return handle ? handle.bytesWritten - handle.writeQueueSize : 0
 }
 

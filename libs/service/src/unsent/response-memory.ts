@@ -6,6 +6,7 @@ export interface Sender extends Holder {
   readonly sentBytes: number
 }
 
+/** The limits of a broker's Kafka listener. */
 export const UNSENT_LIMITS = {
   /** Above this size, connections that send neither a whole response nor `progressBytes` in `stallMs` are closed. */
   softBytes: 32 * 1024 * 1024,
@@ -17,12 +18,19 @@ export const UNSENT_LIMITS = {
   bytesMax: 96 * 1024 * 1024,
 } as const
 
+type UnsentLimits = Readonly<Record<keyof typeof UNSENT_LIMITS, number>>
+
 /** Bounds the bytes of the responses that clients have not received yet, over all connections. */
 export class ResponseMemory {
+  readonly #limits: UnsentLimits
   readonly #unsent = new Usage<Sender>()
   /** The connections with unsent responses. Those that the pending sweep checks have their `sentBytes` at its start. */
   readonly #waiting = new Map<Sender, number | undefined>()
   #sweep: NodeJS.Timeout | undefined
+
+  constructor(limits: UnsentLimits = UNSENT_LIMITS) {
+    this.#limits = limits
+  }
 
   get bytes(): number {
     return this.#unsent.total
@@ -30,7 +38,7 @@ export class ResponseMemory {
 
   /** Returns the bytes that count against a tenant's fetches. */
   bytesFor(tenant: string): number {
-    const { largestBytesMax } = UNSENT_LIMITS
+    const { largestBytesMax } = this.#limits
     if (this.bytes <= largestBytesMax) return this.bytes
     const largest = this.#unsent.largest()
     return this.bytes - (largest.tenant === tenant ? 0 : Math.max(largest.amount - largestBytesMax, 0))
@@ -38,8 +46,7 @@ export class ResponseMemory {
 
   add(holder: Sender, bytes: number): void {
     if (this.#unsent.add(holder, bytes) === bytes) this.#waiting.set(holder, undefined)
-    while (this.bytes > UNSENT_LIMITS.bytesMax)
-      this.#evict(this.#unsent.nextToEvict(), UNSENT_LIMITS.bytesMax)
+    while (this.bytes > this.#limits.bytesMax) this.#evict(this.#unsent.nextToEvict(), this.#limits.bytesMax)
     this.#scheduleSweep()
   }
 
@@ -50,7 +57,7 @@ export class ResponseMemory {
   }
 
   #scheduleSweep(): void {
-    const { softBytes, stallMs } = UNSENT_LIMITS
+    const { softBytes, stallMs } = this.#limits
     if (this.bytes <= softBytes || this.#sweep !== undefined) return
     for (const holder of this.#waiting.keys()) this.#waiting.set(holder, holder.sentBytes)
     this.#sweep = systemClock
@@ -66,7 +73,7 @@ export class ResponseMemory {
   #stalled(): Sender[] {
     return [...this.#waiting]
       .filter(
-        ([{ sentBytes }, before]) => before !== undefined && sentBytes - before < UNSENT_LIMITS.progressBytes,
+        ([{ sentBytes }, before]) => before !== undefined && sentBytes - before < this.#limits.progressBytes,
       )
       .map(([holder]) => holder)
       .sort((a, b) => this.#unsent.amountOf(b.tenant) - this.#unsent.amountOf(a.tenant))

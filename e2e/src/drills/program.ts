@@ -6,6 +6,7 @@ import { bullmqCommand } from './bullmq/command.js'
 import { chaosCommand } from './chaos/command.js'
 import { clusterChangeCommand } from './cluster-change.js'
 import { damageCommand } from './damage/command.js'
+import { failoverCommand } from './failover/command.js'
 import { gapsCommand } from './gaps/command.js'
 import { killLeaderCommand } from './kill-leader.js'
 import { killManagersCommand } from './kill-managers.js'
@@ -42,6 +43,7 @@ for (const command of [
   bullmqCommand,
   damageCommand,
   gapsCommand,
+  failoverCommand,
   scaleCommand,
   requestsCommand,
   hostsCommand,

@@ -44,6 +44,11 @@ export class BrokerLinks {
     return this.#find(address)?.isSilent === true
   }
 
+  /** Returns true if a connection has been attempted, and is not established. Opens no connection. */
+  isDown(address: BrokerAddress): boolean {
+    return this.#find(address)?.connected === false
+  }
+
   /** Closes all other connections, so that those to removed brokers do not accumulate. */
   async keepOnly(addresses: Iterable<BrokerAddress>): Promise<void> {
     const kept = new Set(Array.from(addresses, addressText))

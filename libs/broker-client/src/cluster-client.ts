@@ -11,6 +11,7 @@ import { MetadataFollower, type TimeListener } from './metadata-follower.js'
 import { NodeCalls } from './node-calls.js'
 import { type PartitionClient, partitionClient } from './partition-client.js'
 import { PartitionLeaders } from './partition-leaders.js'
+import { RetryBudget } from './retry-budget.js'
 
 const REPORT_TIMEOUT_MS = 2000
 const NODE_TIMEOUT_MS = 2000
@@ -34,6 +35,8 @@ export class ClusterClient {
   readonly partitions: PartitionClient
   readonly leaseClient: LeaseClient
   readonly activity: ActivityReporter
+  /** Shared by all requests to partitions, and by the loops that retry them. */
+  readonly retries: RetryBudget
   readonly #options: ClusterClientOptions
   readonly #links: BrokerLinks
   readonly #closers = new Closers()
@@ -49,7 +52,8 @@ export class ClusterClient {
     this.#options = options
     this.#links = links
     this.metadata = new MetadataFollower({ seeds, onTime: options.onTime, needsRunningLevel: true, ...parts })
-    const leaders = new PartitionLeaders(this.metadata, parts)
+    this.retries = new RetryBudget(random)
+    const leaders = new PartitionLeaders(this.metadata, { ...parts, retries: this.retries })
     this.partitions = partitionClient(leaders)
     this.leaseClient = leaseClient(leaders, this.metadata, links)
     this.activity = new ActivityReporter({

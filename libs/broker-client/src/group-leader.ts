@@ -1,12 +1,14 @@
 import type { Rpc } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { type Clock, delay, messageOf, type Random, systemClock } from '@sluice/foundation'
+import { type Clock, delay, messageOf, onAbort, type Random, systemClock } from '@sluice/foundation'
 import { RpcError } from '@sluice/rpc'
 import { retryDelayMs } from './retry-delay.js'
-import { addressText, type BrokerAddress, isSameAddress } from './broker-address.js'
+import { type BrokerAddress, isSameAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { type CallFailure, judgeFailure } from './call-failure.js'
+import type { LeaderReport } from './leader-inquiries.js'
 import { LeaderRoute } from './leader-route.js'
+import type { RetryBudget } from './retry-budget.js'
 
 /**
  * The timeout of one attempt of a retriable request, so that a hung leader does not use up the whole deadline. A
@@ -25,6 +27,10 @@ const CUT_OFF_MS = 500
  * out before even a rejection arrives, which would make the outcome unknown.
  */
 const LAST_TRY = { shareOfTimeout: 0.25, maxMs: 500 } as const
+/** Even without a budget, a request is retried this long before its retries end, so it fails only if that fails too. */
+const LAST_RETRY_MS = 200
+/** The first step of the slow backoff. It is long, because a report of a new leader ends it. */
+const FIRST_SLOW_STEP = 4
 
 export interface LeaderOptions {
   /** The timeout for all attempts together. */
@@ -48,6 +54,20 @@ interface LeaderCall extends LeaderOptions {
   readonly canWait: boolean
 }
 
+/** The state of one request's retries beyond the budget. */
+interface SlowRetries {
+  step: number
+  /** The Raft term of the last leader whose report ended a wait. */
+  term: number
+}
+
+export interface LeaderParts {
+  readonly links: BrokerLinks
+  readonly retries: RetryBudget
+  readonly clock: Clock
+  readonly random: Random
+}
+
 export interface GroupMembers {
   /** For error messages, such as `orders.1`. */
   readonly name: string
@@ -58,8 +78,8 @@ export interface GroupMembers {
   addressOf(brokerId: number): BrokerAddress | undefined
   /** Returns the error to throw once the Raft group is known to be permanently deleted. */
   gone?(): BrokerError | undefined
-  /** A cheap request that only the leader serves. Other members reject it with NOT_LEADER, and name the leader. */
-  readonly probe?: { readonly method: number; encode(): Uint8Array }
+  /** See `LeaderInquiries.watch`. */
+  watchLeader?(brokers: readonly BrokerAddress[], listener: (report: LeaderReport) => void): () => void
 }
 
 /**
@@ -69,18 +89,15 @@ export interface GroupMembers {
 export class GroupLeader {
   readonly #group: GroupMembers
   readonly #links: BrokerLinks
+  readonly #retries: RetryBudget
   readonly #clock: Clock
   readonly #random: Random
   readonly #route = new LeaderRoute()
-  /** The probes in flight by address. All slow requests share them, so that probing does not add to an overload. */
-  #probes: Map<string, Promise<unknown>> | undefined
 
-  constructor(
-    group: GroupMembers,
-    parts: { readonly links: BrokerLinks; readonly clock: Clock; readonly random: Random },
-  ) {
+  constructor(group: GroupMembers, parts: LeaderParts) {
     this.#group = group
     this.#links = parts.links
+    this.#retries = parts.retries
     this.#clock = parts.clock
     this.#random = parts.random
   }
@@ -125,6 +142,7 @@ export class GroupLeader {
     let hints = 0
     let inDoubt = false
     let last: CallFailure | undefined
+    let slow: SlowRetries | undefined
     let retryUntil = deadline
     for (let now = startedAt; ; now = this.#clock.monotonic()) {
       call.signal?.throwIfAborted()
@@ -159,12 +177,38 @@ export class GroupLeader {
         throw this.#givenUp(call, last, inDoubt)
       hints = 0
       waits++
-      const waitMs = Math.min(
-        retryDelayMs(waits, this.#random),
-        Math.max(retryUntil - this.#clock.monotonic(), 0),
-      )
-      await delay(waitMs, call.signal)
+      const leftMs = Math.max(retryUntil - this.#clock.monotonic(), 0)
+      if (this.#retries.take()) await delay(Math.min(retryDelayMs(waits, this.#random), leftMs), call.signal)
+      else await this.#awaitLeader((slow ??= { step: FIRST_SLOW_STEP, term: 0 }), leftMs, call.signal)
     }
+  }
+
+  /** Waits for the slow backoff, but only until a member reports a leader that the request has not been sent to. */
+  #awaitLeader(slow: SlowRetries, leftMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const untilLastMs = leftMs - LAST_RETRY_MS
+    // The margin allows for a timer that fires early. After the last retry, only a report causes another one.
+    const waitMs = untilLastMs < 5 ? leftMs : Math.min(this.#retries.slowDelayMs(slow.step++), untilLastMs)
+    return new Promise((resolve) => {
+      const end = (): void => {
+        systemClock.clearTimeout(timer)
+        stopListening()
+        stopWatching?.()
+        resolve()
+      }
+      const timer = systemClock.setTimeout(end, signal?.aborted === true ? 0 : Math.ceil(waitMs))
+      const stopListening = onAbort(signal, end)
+      const stopWatching = this.#group.watchLeader?.(this.#group.members(), ({ leader, term }) => {
+        const address = this.#group.addressOf(leader)
+        // A quiesced follower still names a leader that has just died.
+        if (address === undefined || term < slow.term || this.#links.isDown(address)) return
+        this.#route.reported(address)
+        if (term === slow.term) return
+        // A new leader rejects requests until it has committed an entry, so the next retries are quick again.
+        slow.step = 0
+        slow.term = term
+        end()
+      })
+    })
   }
 
   /** Skips silent members, because an attempt would only wait for the connect timeout. */
@@ -186,7 +230,8 @@ export class GroupLeader {
    */
   #try(member: BrokerAddress, call: LeaderCall, remainingMs: number): Promise<Uint8Array> {
     // A request with its own attempt timeout is a long poll, so its silence is expected.
-    const isWatched = this.#group.probe !== undefined && call.retriable && call.tryTimeoutMs === undefined
+    const isWatched =
+      this.#group.watchLeader !== undefined && call.retriable && call.tryTimeoutMs === undefined
     // A retry would lose its place in the broker's queue, and the work that is already done.
     const isOnlyTry = !call.retriable || (isWatched && call.canWait)
     const tryTimeoutMs = call.tryTimeoutMs ?? (isOnlyTry ? remainingMs : TRY_TIMEOUT_MS)
@@ -202,48 +247,14 @@ export class GroupLeader {
   }
 
   #watchForSuccessor(silent: BrokerAddress, response: Promise<unknown>, fail: (error: Error) => void): void {
-    let isOver = false
-    let timer: NodeJS.Timeout | undefined
-    const watch = async (turn: number): Promise<void> => {
-      const leaderId = await this.#askOther(silent, turn)
-      if (isOver) return
-      if (leaderId === undefined) timer = systemClock.setTimeout(() => void watch(turn + 1), SILENT_MS)
-      else {
-        const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
-        fail(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
-      }
-    }
-    const stopWatching = (): void => {
-      isOver = true
-      systemClock.clearTimeout(timer)
-    }
-    response.then(stopWatching, stopWatching)
-    void watch(0)
-  }
-
-  /** Asks one other member which broker, if any, has replaced `silent`. Never throws. */
-  async #askOther(silent: BrokerAddress, turn: number): Promise<number | undefined> {
     const others = this.#group.members().filter((one) => !isSameAddress(one, silent))
-    const other = others[turn % others.length]
-    const { probe } = this.#group
-    if (other === undefined || probe === undefined || this.#links.closed) return undefined
-    try {
-      const probes = (this.#probes ??= new Map<string, Promise<unknown>>())
-      const key = addressText(other)
-      const probing =
-        probes.get(key) ??
-        this.#links
-          .to(other)
-          .request(probe.method, probe.encode(), { timeoutMs: SILENT_MS })
-          .finally(() => probes.delete(key))
-      probes.set(key, probing)
-      await probing
-      return other.id
-    } catch (error) {
-      const { leaderId } = judgeFailure(error)
-      const leader = leaderId === undefined ? undefined : this.#group.addressOf(leaderId)
-      return leader === undefined || isSameAddress(leader, silent) ? undefined : leaderId
-    }
+    const stopWatching = this.#group.watchLeader!(others, ({ leader: leaderId }) => {
+      const leader = this.#group.addressOf(leaderId)
+      if (leader === undefined || isSameAddress(leader, silent)) return
+      const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
+      fail(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
+    })
+    response.then(stopWatching, stopWatching)
   }
 
   /** If an earlier attempt may have taken effect, a rejected change is reported as TIMEOUT with an unknown outcome. */

@@ -21,6 +21,11 @@ export class LeaderRoute {
     this.#turn = 0
   }
 
+  /** Notes the leader that a member has named without a failed attempt. */
+  reported(leader: BrokerAddress): void {
+    this.#leader = leader
+  }
+
   /** Returns true if `hint`, the leader according to `member`, is another broker, which can be tried without backoff. */
   failed(member: BrokerAddress, hint: BrokerAddress | undefined): boolean {
     const hinted = hint !== undefined && !isSameAddress(hint, member)

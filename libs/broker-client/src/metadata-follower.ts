@@ -26,6 +26,7 @@ import { addressIn, addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader, type LeaderOptions } from './group-leader.js'
 import { checkLevel } from './level-check.js'
+import { RetryBudget } from './retry-budget.js'
 import { VersionWaiters } from './version-waiters.js'
 
 /** How long a broker holds a long poll. */
@@ -116,7 +117,8 @@ export class MetadataFollower {
           this.#state.brokers().filter(({ id }) => this.#state.healthCheck('broker', id)?.status !== 'dead'),
         addressOf: (brokerId) => addressIn(this.#state, brokerId),
       },
-      parts,
+      // Requests for partitions must not use up the budget for the metadata, on which many of them depend.
+      { ...parts, retries: new RetryBudget(parts.random) },
     )
   }
 

@@ -1,10 +1,8 @@
-import { RPC, RpcMethod } from '@sluice/contracts'
 import { BrokerError, type GroupId } from '@sluice/domain'
-import type { Clock, Random } from '@sluice/foundation'
 import type { MetadataState } from '@sluice/metadata'
 import { addressIn, type BrokerAddress } from './broker-address.js'
-import type { BrokerLinks } from './broker-links.js'
-import { GroupLeader } from './group-leader.js'
+import { GroupLeader, type LeaderParts } from './group-leader.js'
+import { LeaderInquiries } from './leader-inquiries.js'
 import type { MetadataListener } from './metadata-follower.js'
 
 interface Metadata {
@@ -15,15 +13,14 @@ interface Metadata {
 /** Tracks the leader of each partition that this process sends requests to, and forgets partitions that are deleted. */
 export class PartitionLeaders {
   readonly #metadata: Metadata
-  readonly #parts: { readonly links: BrokerLinks; readonly clock: Clock; readonly random: Random }
+  readonly #parts: LeaderParts
+  readonly #inquiries: LeaderInquiries
   readonly #leaders = new Map<number, GroupLeader>()
 
-  constructor(
-    metadata: Metadata,
-    parts: { readonly links: BrokerLinks; readonly clock: Clock; readonly random: Random },
-  ) {
+  constructor(metadata: Metadata, parts: LeaderParts) {
     this.#metadata = metadata
     this.#parts = parts
+    this.#inquiries = new LeaderInquiries(parts.links)
     metadata.onChange((changes) => {
       if (changes === undefined) {
         for (const raftGroupId of this.#leaders.keys())
@@ -47,10 +44,7 @@ export class PartitionLeaders {
         voters: members,
         addressOf: (brokerId) => addressIn(this.#metadata.state, brokerId),
         gone: () => this.#gone(raftGroupId),
-        probe: {
-          method: RpcMethod.OFFSETS,
-          encode: () => RPC.OFFSETS.request.encode({ raftGroupId, request: 0 }),
-        },
+        watchLeader: (brokers, listener) => this.#inquiries.watch(raftGroupId, brokers, listener),
       },
       this.#parts,
     )

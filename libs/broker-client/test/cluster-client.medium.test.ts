@@ -1,9 +1,9 @@
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals'
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals'
 import { encodeJson, type FetchRequest, RpcMethod } from '@sluice/contracts'
 import { DeadlineClock, ScriptedBroker, TestCluster } from '@sluice/broker/testing'
-import { BrokerError, encodeRecordBatch, toGroupId } from '@sluice/domain'
+import { BrokerError, encodeRecordBatch, type GroupId, toGroupId } from '@sluice/domain'
 import { type Clock, delay, SeededRandom, systemClock } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
 import { pino } from 'pino'
@@ -257,13 +257,57 @@ describe('the partition client', () => {
     const raftGroupId = toGroupId(cluster.groupOf('orders'))
     cluster.script = async (call, next) => {
       if (call.method === RpcMethod.PRODUCE)
-        await eventually(() => expect(cluster.callsOf(RpcMethod.OFFSETS).length).toBeGreaterThan(0))
+        await eventually(() => expect(cluster.callsOf(RpcMethod.LEADERS).length).toBeGreaterThan(0))
       return next()
     }
     await client.partitions.produce(raftGroupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
     expect(cluster.callsOf(RpcMethod.PRODUCE)).toHaveLength(1)
     const leader = cluster.leaderOf(raftGroupId)
-    expect(cluster.callsOf(RpcMethod.OFFSETS).map(({ brokerId }) => brokerId)).not.toContain(leader)
+    expect(cluster.callsOf(RpcMethod.LEADERS).map(({ brokerId }) => brokerId)).not.toContain(leader)
+  })
+
+  describe('without a retry budget', () => {
+    let raftGroupId: GroupId
+
+    beforeEach(async () => {
+      createTopic('orders')
+      await client.metadata.refresh()
+      raftGroupId = toGroupId(cluster.groupOf('orders'))
+      jest.spyOn(client.retries, 'take').mockReturnValue(false)
+      jest.spyOn(client.retries, 'slowDelayMs').mockReturnValue(10 * TIMEOUT_MS)
+    })
+
+    test('a request waits until a member reports a leader, and is sent there', async () => {
+      const first = cluster.leaderOf(raftGroupId)
+      const successor = ((first + 1) % 3) + 1
+      await eventually(() => expect(client.countReachable()).toBe(3))
+      cluster.moveLeader(raftGroupId, 0)
+      const produced = client.partitions.produce(raftGroupId, batch(0, 'a'), { timeoutMs: TIMEOUT_MS })
+      await eventually(() => expect(cluster.callsOf(RpcMethod.LEADERS).length).toBeGreaterThan(3))
+      cluster.moveLeader(raftGroupId, successor)
+      await produced
+      expect(cluster.callsOf(RpcMethod.PRODUCE).map(({ brokerId }) => brokerId)).toEqual([first, successor])
+    })
+
+    test('a request is retried before its deadline, even if no member reports a leader', async () => {
+      cluster.script = (call, next) => {
+        if (call.method === RpcMethod.LEADERS) throw new BrokerError('OVERLOADED', 'later')
+        if (call.method === RpcMethod.PRODUCE && cluster.callsOf(call.method).length === 1)
+          throw new BrokerError('STORAGE_FAILED', 'the database is down')
+        return next()
+      }
+      const response = await client.partitions.produce(raftGroupId, batch(0, 'a'), { timeoutMs: 1000 })
+      expect(response).toMatchObject({ baseOffset: 0 })
+    })
+
+    test('an abort ends the wait', async () => {
+      cluster.moveLeader(raftGroupId, 0)
+      const stop = new AbortController()
+      const asked = client.partitions.offsets(raftGroupId, 0, { timeoutMs: TIMEOUT_MS, signal: stop.signal })
+      await eventually(() => expect(cluster.callsOf(RpcMethod.LEADERS)).not.toHaveLength(0))
+      stop.abort(new Error('stopped'))
+      await expect(asked).rejects.toThrow('stopped')
+    })
   })
 
   test('a batch is stored once and acknowledged if its leader dies before responding', async () => {

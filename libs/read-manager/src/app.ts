@@ -68,11 +68,11 @@ export function startReadManager(
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
   const { clock, random, logger, closers, time, metrics, cluster, access, processes } = parts
-  const { metadata, partitions, leaseClient, activity } = cluster
-  const watch = new PartitionWatch(partitions, leaseClient)
+  const { metadata, partitions, leaseClient, activity, retries } = cluster
+  const watch = new PartitionWatch(cluster)
   closers.add('partition watch', () => watch.close())
   const attemptClock = new AttemptClock(clock)
-  const requeues = new Requeues({ partitions, attemptClock, clock, logger })
+  const requeues = new Requeues({ partitions, retries, attemptClock, clock, logger })
   closers.add('requeues', () => requeues.close())
   const confirm = confirmInPartitions(partitions)
   const confirmations = new Confirmations(confirm, logger)
@@ -89,6 +89,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     partitions,
     leaseClient,
     activity,
+    retries,
     longPoll,
     counts,
     clock,

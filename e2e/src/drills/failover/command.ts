@@ -28,13 +28,19 @@ export const failoverCommand = new Command('failover')
     else await simulate({ seed }, async () => play(await simulatedRig()))
   })
 
-function report({ ranAfterMs, redeliveredCount, retries, work, faults }: FailoverRun, plan: FailoverPlan): void {
+function report(
+  { ranAfterMs, redeliveredCount, retries, work, faults }: FailoverRun,
+  plan: FailoverPlan,
+): void {
   const lastMs = ranAfterMs.at(-1) ?? 0
   const [median, last] = [ranAfterMs[ranAfterMs.length >> 1] ?? 0, lastMs].map((ms) => (ms / 1000).toFixed(1))
   console.log(
     `${ranAfterMs.length} of ${plan.queues} jobs ran, half of them within ${median!} s and the last after ${last!} s; ${redeliveredCount} redeliveries`,
   )
-  const rows = [...work, ...retries.entries().map(([code, count]) => [`client retries, ${code}`, count] as const)]
+  const rows = [
+    ...work,
+    ...retries.entries().map(([code, count]) => [`client retries, ${code}`, count] as const),
+  ]
   for (const [kind, count] of rows.filter((row) => row[1] > 0).sort((a, b) => b[1] - a[1]))
     console.log(`${count.toLocaleString('en-US', { maximumFractionDigits: 1 }).padStart(10)}  ${kind}`)
   conclude(lastMs > GOAL_MS ? [`the last job ran after more than ${GOAL_MS / 1000} s`, ...faults] : faults)

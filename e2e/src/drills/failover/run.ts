@@ -30,7 +30,7 @@ export interface FailoverRun {
 }
 
 /** The number of queues that are set up at a time. */
-const SETUP_WIDTH = 32
+const SETUP_WIDTH = 250
 /** Long enough for the Raft groups to quiesce. */
 const SETTLE_MS = 5000
 const LIMIT_MS = 65_000
@@ -48,12 +48,14 @@ export async function runFailover(rig: FailoverRig, plan: FailoverPlan): Promise
     retries.set(code, (retries.get(code) ?? 0) + 1)
   const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { onRetry })
   const startWorker = async (name: string): Promise<void> => {
-    await sluice.createTopic(name, { partitions: plan.partitions })
     const { promise: isWorking, resolve, reject } = Promise.withResolvers<void>()
     const working = sluice.work(name, { group: 'workers' }, ({ text }) => {
       if (text === 'first') resolve()
       else if (text !== name) faults.push(`${name} received the job "${text}"`)
-      else if (++runCount > 0) ranAt.getOrInsert(name, performance.now())
+      else {
+        runCount++
+        ranAt.getOrInsert(name, performance.now())
+      }
     })
     working.catch((error: unknown) => {
       faults.push(`the worker of ${name} ended: ${messageOf(error)}`)
@@ -62,12 +64,8 @@ export async function runFailover(rig: FailoverRig, plan: FailoverPlan): Promise
     await Promise.all([sluice.publish(name, 'first'), isWorking])
   }
   try {
-    const unstarted = names.values()
-    await Promise.all(
-      Array.from({ length: SETUP_WIDTH }, async () => {
-        for (const name of unstarted) await startWorker(name)
-      }),
-    )
+    await forEach(names, (name) => sluice.createTopic(name, { partitions: plan.partitions }))
+    await forEach(names, startWorker)
     await delay(SETTLE_MS)
     retries.clear()
     const victim = cluster.process('broker')
@@ -87,7 +85,8 @@ export async function runFailover(rig: FailoverRig, plan: FailoverPlan): Promise
       plan.fault === 'kill' ? cluster.whileDown(victim, publishAll) : rig.whilePaused(victim, publishAll),
     )
     const missing = names.filter((name) => !ranAt.has(name))
-    if (missing.length > 0) faults.unshift(`${missing.length} jobs did not run, such as that of ${missing[0]!}`)
+    if (missing.length > 0)
+      faults.unshift(`${missing.length} jobs did not run, such as that of ${missing[0]!}`)
     return {
       ranAfterMs: Array.from(ranAt.values(), (at) => at - failedAt),
       redeliveredCount: runCount - ranAt.size,
@@ -98,4 +97,13 @@ export async function runFailover(rig: FailoverRig, plan: FailoverPlan): Promise
   } finally {
     await sluice.close({ timeoutMs: 0 })
   }
+}
+
+async function forEach(names: readonly string[], action: (name: string) => Promise<unknown>): Promise<void> {
+  const remaining = names.values()
+  await Promise.all(
+    Array.from({ length: SETUP_WIDTH }, async () => {
+      for (const name of remaining) await action(name)
+    }),
+  )
 }

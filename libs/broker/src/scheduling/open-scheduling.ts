@@ -1,4 +1,10 @@
-import { BrokerLinks, type PartitionClient, partitionClient, PartitionLeaders } from '@sluice/broker-client'
+import {
+  BrokerLinks,
+  type PartitionClient,
+  partitionClient,
+  PartitionLeaders,
+  RetryBudget,
+} from '@sluice/broker-client'
 import { callRpc, RPC } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
 import type { BrokerPeers } from '../broker-peers.js'
@@ -35,7 +41,8 @@ export function openScheduling(needs: Needs): {
     credentials: config.credentials,
   } as const
   const links = new BrokerLinks({ identity, random, logger })
-  const client = partitionClient(new PartitionLeaders(source, { links, clock, random }))
+  const retries = new RetryBudget(random)
+  const client = partitionClient(new PartitionLeaders(source, { links, retries, clock, random }))
   const schedulers = new Schedulers(
     {
       indexes: stores.scheduleIndexes,

@@ -36,6 +36,8 @@ export class TestCluster {
   readonly #brokers = new Map<number, ScriptedBroker>()
   readonly #partitions = new MemoryPartitions(this.metadata.state)
   readonly #leaders = new Map<number, number>()
+  /** All partitions share one Raft term. */
+  #term = 1
 
   static async start(brokerCount = 3, settings: Partial<ClusterSettings> = {}): Promise<TestCluster> {
     const cluster = new TestCluster()
@@ -86,6 +88,7 @@ export class TestCluster {
 
   moveLeader(groupId: number, brokerId: number): void {
     this.#leaders.set(groupId, brokerId)
+    this.#term++
   }
 
   callsOf(method: number): readonly BrokerCall[] {
@@ -133,6 +136,16 @@ export class TestCluster {
           groups: 0,
           led: 0,
         })
+      case RpcMethod.LEADERS:
+        return RPC.LEADERS.response.encode(
+          RPC.LEADERS.request
+            .decode(payload)
+            .map((groupId) =>
+              this.metadata.state.partitionByGroup(groupId) === undefined
+                ? { leader: 0, term: 0 }
+                : { leader: this.leaderOf(groupId), term: this.#term },
+            ),
+        )
       case RpcMethod.FIND_DEAD:
       case RpcMethod.UNSUBSCRIBE:
         return respond()

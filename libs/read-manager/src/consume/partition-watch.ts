@@ -1,6 +1,6 @@
-import type { LeaseClient, PartitionClient } from '@sluice/broker-client'
+import type { LeaseClient, PartitionClient, RetryBudget } from '@sluice/broker-client'
 import { BrokerError, toGroupId } from '@sluice/domain'
-import { delay, TurnoverList } from '@sluice/foundation'
+import { TurnoverList } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 
 /**
@@ -33,13 +33,19 @@ const RETRY_MS = 200
 export class PartitionWatch {
   readonly #partitions: Pick<PartitionClient, 'awaitEnd'>
   readonly #leaseClient: Pick<LeaseClient, 'awaitLease'>
+  readonly #retries: RetryBudget
   readonly #watches = new Map<number | string, Watch>()
   readonly #closing = new AbortController()
   readonly #running = new Set<Promise<void>>()
 
-  constructor(partitions: Pick<PartitionClient, 'awaitEnd'>, leaseClient: Pick<LeaseClient, 'awaitLease'>) {
-    this.#partitions = partitions
-    this.#leaseClient = leaseClient
+  constructor(parts: {
+    readonly partitions: Pick<PartitionClient, 'awaitEnd'>
+    readonly leaseClient: Pick<LeaseClient, 'awaitLease'>
+    readonly retries: RetryBudget
+  }) {
+    this.#partitions = parts.partitions
+    this.#leaseClient = parts.leaseClient
+    this.#retries = parts.retries
   }
 
   /** Calls `wake` once the partition has a message at `offset` or after it. */
@@ -89,7 +95,7 @@ export class PartitionWatch {
         wakeBelow(watch, watch.reached)
       } catch (error) {
         // The pass that follows the wait reports this partition's error.
-        await delay(RETRY_MS, signal).catch(() => undefined)
+        await this.#retries.pause(RETRY_MS, signal)
         // Another machine may reach the leader, so the client must not wait for its timeout before it fails over.
         if (error instanceof BrokerError && error.code === 'NO_QUORUM') wakeBelow(watch, Infinity)
       }

@@ -1,7 +1,7 @@
-import type { PartitionClient } from '@sluice/broker-client'
+import type { PartitionClient, RetryBudget } from '@sluice/broker-client'
 import type { AttemptClock, DeliveryReceipt, RequeueCall } from '@sluice/contracts'
 import { BrokerError, toGroupId } from '@sluice/domain'
-import { type Clock, delay, endedWithin, toError } from '@sluice/foundation'
+import { type Clock, endedWithin, toError } from '@sluice/foundation'
 import type { Logger } from 'pino'
 
 interface Pending {
@@ -26,6 +26,7 @@ const CLOSE_MS = 2000
  */
 export class Requeues {
   readonly #partitions: Pick<PartitionClient, 'requeue'>
+  readonly #retries: RetryBudget
   readonly #attemptClock: AttemptClock
   readonly #clock: Clock
   readonly #logger: Logger
@@ -37,11 +38,13 @@ export class Requeues {
 
   constructor(parts: {
     readonly partitions: Pick<PartitionClient, 'requeue'>
+    readonly retries: RetryBudget
     readonly attemptClock: AttemptClock
     readonly clock: Clock
     readonly logger: Logger
   }) {
     this.#partitions = parts.partitions
+    this.#retries = parts.retries
     this.#attemptClock = parts.attemptClock
     this.#clock = parts.clock
     this.#logger = parts.logger
@@ -135,7 +138,7 @@ export class Requeues {
             return
           }
         }
-        await delay(RETRY_MS, this.#closing.signal).catch(() => undefined)
+        await this.#retries.pause(RETRY_MS, this.#closing.signal)
       }
       this.#lost(call, 'this process is stopping')
     } finally {

@@ -1,4 +1,4 @@
-import type { ActivityReporter, LeaseClient } from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient, RetryBudget } from '@sluice/broker-client'
 import { type Clock, delay, randomId } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
@@ -13,6 +13,7 @@ import { StreamIsolation } from './stream-isolation.js'
 import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
+  readonly retries: RetryBudget
   readonly directory: ConsumerDirectory
   readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
@@ -106,7 +107,7 @@ export class LeasedStream {
       })
     } catch (error) {
       throwUnlessTransient(error)
-      await delay(RETRY_MS)
+      await this.#parts.retries.pause(RETRY_MS)
       return
     }
     const { consumer, messages, skipped, receipt, leased } = consumed

@@ -176,7 +176,7 @@ export class MessageStreams {
         if (events.length > 0) {
           lastMs = clock.monotonic()
           await client.write(events)
-        } else if (!hasAdvanced) await delay(due.size > 0 ? RETRY_MS : EMPTY_MS)
+        } else if (!hasAdvanced) await (due.size > 0 ? this.#parts.retries.pause(RETRY_MS) : delay(EMPTY_MS))
         continue
       }
       await longPoll.wait(consumer, (wake) => this.#watch(partitions, position, due, wake), {

@@ -1,7 +1,6 @@
-import type { LeaseClient } from '@sluice/broker-client'
+import type { LeaseClient, RetryBudget } from '@sluice/broker-client'
 import type { HeldRange, Settlement } from '@sluice/contracts'
 import { toGroupId } from '@sluice/domain'
-import { delay } from '@sluice/foundation'
 import { isGone } from '../consume/pass.js'
 
 /** The unsettled messages of one partition. */
@@ -21,6 +20,7 @@ const RETRY_MS = 200
  */
 export class UnsettledMessages {
   readonly #leaseClient: Pick<LeaseClient, 'held' | 'settle'>
+  readonly #retries: RetryBudget
   readonly #consumerId: number
   readonly #timeoutMs: number
   readonly #groups = new Map<number, Held>()
@@ -30,10 +30,12 @@ export class UnsettledMessages {
 
   constructor(parts: {
     readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
+    readonly retries: RetryBudget
     readonly consumerId: number
     readonly timeoutMs: number
   }) {
     this.#leaseClient = parts.leaseClient
+    this.#retries = parts.retries
     this.#consumerId = parts.consumerId
     this.#timeoutMs = parts.timeoutMs
   }
@@ -123,7 +125,7 @@ export class UnsettledMessages {
         this.#keep(held, ranges)
       } catch (error) {
         if (isGone(error)) held.requests.clear()
-        else await delay(RETRY_MS, signal).catch(() => undefined)
+        else await this.#retries.pause(RETRY_MS, signal)
         if (signal.aborted) return
       }
     }

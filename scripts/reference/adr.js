@@ -16,7 +16,7 @@ const SUBJECTS = {
   Kafka: [31, 42, 43, 58, 59, 61, 63, 76, 87],
   Storage: [8, 19, 35, 40],
   'Damaged data': [48, 69, 70, 71],
-  'Failures, recovery and backups': [14, 32, 44, 45, 46, 60],
+  'Failures, recovery and backups': [14, 32, 44, 45, 46, 60, 98],
   Performance: [26, 66, 74, 75, 79],
   'Testing and upgrades': [7, 15, 41],
 }

@@ -135,6 +135,16 @@ export class GroupLeader {
     return rpc.response.decode(await this.#send(call))
   }
 
+  /** Calls `listener` whenever another member names a leader other than `silent`, until the returned function is called. */
+  watchSuccessor(silent: BrokerAddress, listener: (leaderId: number) => void): () => void {
+    const others = this.#group.members().filter((one) => !isSameAddress(one, silent))
+    const stopWatching = this.#group.watchLeader?.(others, ({ leader: leaderId }) => {
+      const leader = this.#group.addressOf(leaderId)
+      if (leader !== undefined && !isSameAddress(leader, silent)) listener(leaderId)
+    })
+    return stopWatching ?? (() => undefined)
+  }
+
   async #send(call: LeaderCall): Promise<Uint8Array> {
     const startedAt = this.#clock.monotonic()
     const deadline = startedAt + call.timeoutMs
@@ -240,17 +250,14 @@ export class GroupLeader {
       signal: call.signal,
       canWait: call.canWait,
       watch: isWatched
-        ? { afterMs: SILENT_MS, onSlow: (fail) => this.#watchForSuccessor(member, response, fail) }
+        ? { afterMs: SILENT_MS, onSlow: (fail) => this.#failIfReplaced(member, response, fail) }
         : undefined,
     })
     return response
   }
 
-  #watchForSuccessor(silent: BrokerAddress, response: Promise<unknown>, fail: (error: Error) => void): void {
-    const others = this.#group.members().filter((one) => !isSameAddress(one, silent))
-    const stopWatching = this.#group.watchLeader!(others, ({ leader: leaderId }) => {
-      const leader = this.#group.addressOf(leaderId)
-      if (leader === undefined || isSameAddress(leader, silent)) return
+  #failIfReplaced(silent: BrokerAddress, response: Promise<unknown>, fail: (error: Error) => void): void {
+    const stopWatching = this.watchSuccessor(silent, (leaderId) => {
       const text = `${this.#group.name}: the leader did not respond and was replaced by broker ${leaderId}`
       fail(new BrokerError('TIMEOUT', text, { component: 'broker', outcome: 'unknown', leaderId }))
     })

@@ -22,10 +22,10 @@ export type SubscriptionRequest = Omit<SubscribeCall, 'raftGroupIds' | 'isOnlyBr
 /** The partitions that one broker is expected to lead. */
 interface Share {
   readonly broker: BrokerAddress
-  readonly raftGroupIds: number[]
+  readonly raftGroupIds: GroupId[]
 }
 
-/** How long `end` waits for a broker's confirmation. */
+/** How long a broker's confirmation may delay the messages of the others. */
 const END_MS = 100
 
 /**
@@ -33,6 +33,7 @@ const END_MS = 100
  * Each broker leases messages as soon as it has any, so several may do so before the subscription is ended.
  */
 export class Subscription {
+  readonly #leaders: PartitionLeaders
   readonly #links: BrokerLinks
   readonly #request: SubscriptionRequest
   readonly #wake: () => void
@@ -49,6 +50,7 @@ export class Subscription {
     request: SubscriptionRequest,
     wake: () => void,
   ) {
+    this.#leaders = leaders
     this.#links = links
     this.#request = request
     this.#wake = wake
@@ -79,6 +81,7 @@ export class Subscription {
     for (const { broker } of this.#open.keys())
       this.#send(broker, RPC.UNSUBSCRIBE, this.#request.request, AWAIT_SLACK_MS).catch(() => undefined)
     await endedWithin(this.#open.values(), END_MS)
+    if (this.#open.size > 0 && !this.#hasNews) await this.#awaitSlowBrokers()
     // Copies, because a silent broker may still respond.
     const silent = [...this.#open.keys()].flatMap(({ raftGroupIds }) => raftGroupIds)
     return {
@@ -86,6 +89,28 @@ export class Subscription {
       ready: new Set(this.#ready),
       inDoubt: new Set([...this.#inDoubt, ...silent]),
     }
+  }
+
+  get #hasNews(): boolean {
+    return this.#leased.size > 0 || this.#ready.size > 0
+  }
+
+  /**
+   * Waits while the brokers are only slow. Each of their partitions would otherwise be in doubt, and cost them a lookup,
+   * a lease request and a requeue.
+   */
+  async #awaitSlowBrokers(): Promise<void> {
+    const { promise: isOver, resolve } = Promise.withResolvers<void>()
+    const stops = Array.from(this.#open, ([share, responded]) => {
+      const stop = this.#leaders.of(share.raftGroupIds[0]!).watchSuccessor(share.broker, () => resolve())
+      void responded.then(() => {
+        stop()
+        if (this.#open.size === 0 || this.#hasNews) resolve()
+      })
+      return stop
+    })
+    await endedWithin([isOver], AWAIT_SLACK_MS)
+    for (const stop of stops) stop()
   }
 
   async #subscribe({ broker, raftGroupIds }: Share, isOnlyBroker: boolean): Promise<void> {

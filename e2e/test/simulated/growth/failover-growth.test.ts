@@ -5,6 +5,7 @@ import { type FailoverPlan, runFailover } from '../../../src/drills/failover/run
 import { untilLeading } from '../../../src/drills/scale/leaders.js'
 import { countOf, type Traffic, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
+import { joinGroup } from '../api/group-member.js'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
 
 test.each(['kill', 'pause'] as const)(
@@ -23,14 +24,35 @@ test.each(['kill', 'pause'] as const)(
   },
 )
 
+describe('with a leader that responds 1.5 s late', () => {
+  const startCluster = useClusterPerTest()
+
+  test('a long poll that finds nothing costs one lease request, as it does without the delay', async () => {
+    const { network } = currentWorld()
+    const meter = new TrafficMeter(network)
+    await startCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
+    await sluice.createTopic('jobs', { partitions: 1 })
+    const member = await joinGroup(sluice, 'jobs')
+    await member.take()
+    const { name } = await cluster.leaderOf('jobs.1')
+    const countLeases = async (): Promise<number> =>
+      countOf(await meter.during(() => member.send('consume', { wait_ms: 1000 })), name, 'RPC LEASE').frames /
+      2
+    expect(await countLeases()).toBe(1)
+    const heal = network.impair(name, 'read-manager-1', { delayMs: 1500 })
+    expect(await countLeases().finally(heal)).toBe(1)
+  })
+})
+
 describe('with a publish waiting for each of 240 partitions', () => {
+  const TOPICS = ['a', 'b', 'c', 'd']
   const PARTITIONS = 240
-  const startCluster = useClusterPerTest({ env: { SLUICE_TOPIC_PARTITIONS_MAX: String(PARTITIONS) } })
+  const startCluster = useClusterPerTest()
 
   async function start(): Promise<TrafficMeter> {
     const meter = new TrafficMeter(currentWorld().network)
     await startCluster()
-    await sluice.createTopic('wide', { partitions: PARTITIONS })
+    for (const topic of TOPICS) await sluice.createTopic(topic, { partitions: PARTITIONS / TOPICS.length })
     await untilLeading(cluster.simulated.brokers, PARTITIONS)
     await publishToAll()
     await delay(2000)
@@ -39,7 +61,9 @@ describe('with a publish waiting for each of 240 partitions', () => {
 
   async function publishToAll(): Promise<void> {
     await Promise.all(
-      Array.from({ length: PARTITIONS }, (_, i) => sluice.publish('wide', 'job', { partition: i + 1 })),
+      Array.from({ length: PARTITIONS }, (_, i) =>
+        sluice.publish(TOPICS[i % TOPICS.length]!, 'job', { partition: Math.floor(i / TOPICS.length) + 1 }),
+      ),
     )
   }
 

@@ -261,6 +261,8 @@ export class Pass {
 
   async #takeOnce(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { suspects, limits } = this.#parts
+    // A lone partition delays no other, and a retry would only repeat the work of its slow leader.
+    const isAlone = partitions.length === 1 && this.messages.count === 0 && this.#unfinished.size === 0
     let ahead: LookAhead | undefined
     for (let place = 0; place < partitions.length; place++) {
       const partition = partitions[place]!
@@ -277,7 +279,7 @@ export class Pass {
       if (source.requeues?.isPending(partition) === true)
         this.#unfinished.set(partition, { error: stillRequeuing(partition) })
       else if (isEmpty) this.#unfinished.delete(partition)
-      else await this.#take(partition, source, limits.partitionTimeoutMs)
+      else await this.#take(partition, source, isAlone ? this.timeLeftMs : limits.partitionTimeoutMs)
       if (this.#isStopped || source.isInterrupted?.() === true) return
       if (this.messages.count === countBefore)
         (ahead ??= this.#lookAhead(source)).checkAfter(partitions, place)

@@ -6,7 +6,7 @@ import { currentWorld } from '../../simulation/world/world.js'
 import type { FailoverRig } from './run.js'
 
 const SERIES = [
-  [/^sluice_broker_call_duration_seconds_count\{call="(\w+)",outcome="(\w+)"\} (\S+)$/gm, 'RPC'],
+  [/^sluice_broker_call_duration_seconds_count\{.*call="(\w+)",outcome="(\w+)".*\} (\S+)$/gm, 'RPC'],
   [/^sluice_elections_total()()\S* (\S+)$/gm, 'elections'],
   [/^sluice_process_cpu_seconds_total()()\S* (\S+)$/gm, 'CPU seconds'],
 ] as const

@@ -95,7 +95,6 @@ describe('with a publish waiting for each of 240 partitions', () => {
       await published
       lateMs = performance.now() - electedAt
     })
-    console.log(requestsOf(traffic, 'RPC PRODUCE') / PARTITIONS, lateMs, network && '')
     expect(requestsOf(traffic, 'RPC PRODUCE') / PARTITIONS).toBeLessThan(8)
     expect(lateMs).toBeLessThan(300)
   })

@@ -100,12 +100,14 @@ export class Subscription {
    * a lease request and a requeue.
    */
   async #awaitSlowBrokers(): Promise<void> {
-    const { promise: isOver, resolve } = Promise.withResolvers<void>()
+    const { promise: isOver, resolve } = Promise.withResolvers<undefined>()
     const stops = Array.from(this.#open, ([share, responded]) => {
-      const stop = this.#leaders.of(share.raftGroupIds[0]!).watchSuccessor(share.broker, () => resolve())
+      const stop = this.#leaders
+        .of(share.raftGroupIds[0]!)
+        .watchSuccessor(share.broker, () => resolve(undefined))
       void responded.then(() => {
         stop()
-        if (this.#open.size === 0 || this.#hasNews) resolve()
+        if (this.#open.size === 0 || this.#hasNews) resolve(undefined)
       })
       return stop
     })

@@ -48,9 +48,9 @@ export async function runFailover(rig: FailoverRig, plan: FailoverPlan): Promise
     retries.set(code, (retries.get(code) ?? 0) + 1)
   const sluice = new Sluice(`http://127.0.0.1:${cluster.port}`, { onRetry })
   const startWorker = async (name: string): Promise<void> => {
-    const { promise: isWorking, resolve, reject } = Promise.withResolvers<void>()
+    const { promise: isWorking, resolve, reject } = Promise.withResolvers<undefined>()
     const working = sluice.work(name, { group: 'workers' }, ({ text }) => {
-      if (text === 'first') resolve()
+      if (text === 'first') resolve(undefined)
       else if (text !== name) faults.push(`${name} received the job "${text}"`)
       else {
         runCount++

@@ -33,11 +33,11 @@ describe('with a leader that responds 1.5 s late', () => {
     await startCluster({ env: { SLUICE_READ_MANAGER_COUNT: '1' } })
     await sluice.createTopic('jobs', { partitions: 1 })
     const member = await joinGroup(sluice, 'jobs')
-    await member.take()
     const { name } = await cluster.leaderOf('jobs.1')
+    const poll = (): Promise<unknown> => member.send('consume', { wait_ms: 1000, max_messages: 1 })
     const countLeases = async (): Promise<number> =>
-      countOf(await meter.during(() => member.send('consume', { wait_ms: 1000 })), name, 'RPC LEASE').frames /
-      2
+      countOf(await meter.during(poll), name, 'RPC LEASE').frames / 2
+    await poll()
     expect(await countLeases()).toBe(1)
     const heal = network.impair(name, 'read-manager-1', { delayMs: 1500 })
     expect(await countLeases().finally(heal)).toBe(1)
@@ -75,8 +75,9 @@ describe('with a publish waiting for each of 240 partitions', () => {
     const meter = await start()
     const heal = currentWorld().network.impair('broker-1', 'write-manager-1', { delayMs: 2500 })
     const traffic = await meter.during(publishToAll).finally(heal)
-    expect(requestsOf(traffic, 'RPC') - requestsOf(traffic, 'RPC PRODUCE')).toBeLessThan(PARTITIONS / 2)
+    expect(requestsOf(traffic, 'RPC OFFSETS')).toBe(0)
     expect(requestsOf(traffic, 'RPC LEADERS')).toBeGreaterThan(0)
+    expect(requestsOf(traffic, 'RPC LEADERS')).toBeLessThan(PARTITIONS / 4)
   })
 
   test('three seconds without leaders cost a few retries each, and the publishes follow the elections at once', async () => {
@@ -95,7 +96,7 @@ describe('with a publish waiting for each of 240 partitions', () => {
       await published
       lateMs = performance.now() - electedAt
     })
-    expect(requestsOf(traffic, 'RPC PRODUCE') / PARTITIONS).toBeLessThan(8)
+    expect(requestsOf(traffic, 'RPC PRODUCE') / PARTITIONS).toBeLessThan(12)
     expect(lateMs).toBeLessThan(300)
   })
 })

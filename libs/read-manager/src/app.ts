@@ -71,12 +71,12 @@ export function startReadManager(
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
   const { clock, random, logger, closers, time, metrics, cluster, access, processes } = parts
-  const { metadata, partitions, leaseClient, activity } = cluster
+  const { metadata, partitions, leaseClient, activity, retries } = cluster
   const polling = withinSlots(cluster)
-  const watch = new PartitionWatch(polling, polling)
+  const watch = new PartitionWatch({ partitions: polling, leaseClient: polling, retries })
   closers.add('partition watch', () => watch.close())
   const attemptClock = new AttemptClock(clock)
-  const requeues = new Requeues({ partitions, attemptClock, clock, logger })
+  const requeues = new Requeues({ partitions, retries, attemptClock, clock, logger })
   closers.add('requeues', () => requeues.close())
   const confirm = confirmInPartitions(partitions)
   const confirmations = new Confirmations(confirm, logger)
@@ -99,6 +99,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     partitions,
     leaseClient,
     activity,
+    retries,
     longPoll,
     responses,
     counts,

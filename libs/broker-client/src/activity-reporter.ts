@@ -7,8 +7,9 @@ type ActorKind = 'producer' | 'consumer'
 const INTERVAL_MS = 1000
 /** The time within which activity normally reaches the metadata: one report, and one commit by the leader. */
 export const REPORT_LAG_MS = 2500
-/** How often a consumer with a waiting request or an open stream is reported. */
+/** How often a consumer with a waiting request or an open stream is reported, unless it would count as dead by then. */
 const WAITING_REPORT_MS = 5000
+const REPORTS_PER_TIMEOUT_MIN = 4
 /** The limit of one report, for producers and for consumers. The rest go into the next report. */
 const REPORTED_MAX = 10_000
 /** The limit for producers and for consumers. The least recently seen, which were already reported, are evicted. */
@@ -16,33 +17,42 @@ const REMEMBERED_MAX = 200_000
 /** How long reported activity is remembered. By then, it has long reached this process's copy of the metadata. */
 const REMEMBERED_MS = 60_000
 
-/** Reports active clients to the metadata leader once a second, so that a client's request costs only one map update. */
+/**
+ * Reports active clients to the metadata leader once a second, so that a client's request costs only one map update.
+ * Each report costs every broker a disk sync, so waiting consumers are reported in rounds, which all managers run in the
+ * same second.
+ */
 export class ActivityReporter {
   readonly #clock: Clock
   readonly #send: (report: ActivityReport) => Promise<void>
+  readonly #deadAfterMs: () => number
   readonly #logger: Logger
   readonly #seen = { producer: new Map<number, number>(), consumer: new Map<number, number>() }
   readonly #unreported = { producer: new Set<number>(), consumer: new Set<number>() }
   /** The number of waiting requests and open streams, by consumer id. */
   readonly #waiting = new Map<number, number>()
-  #waitingSeenAt = -Infinity
+  /** The consumers that were reported as waiting in this round. While they wait, their further requests are left to the next one. */
+  readonly #inRound = new Set<number>()
+  #round: number | undefined
   #stop: (() => void) | undefined
   #sending: Promise<void> | undefined
 
   constructor(parts: {
     readonly clock: Clock
     readonly send: (report: ActivityReport) => Promise<void>
+    /** Returns the silence after which a consumer counts as dead. */
+    readonly deadAfterMs: () => number
     readonly logger: Logger
   }) {
     this.#clock = parts.clock
     this.#send = parts.send
+    this.#deadAfterMs = parts.deadAfterMs
     this.#logger = parts.logger
   }
 
   start(): void {
     this.#stop ??= sharedInterval(INTERVAL_MS, () => {
-      this.#seeWaiting()
-      this.#sending ??= this.report().finally(() => (this.#sending = undefined))
+      this.#sending ??= this.#reportDue().finally(() => (this.#sending = undefined))
     })
   }
 
@@ -78,13 +88,14 @@ export class ActivityReporter {
   }
 
   /** Never rejects. After a failure, the activity goes into the next report. */
-  async report(): Promise<void> {
+  async report(isDeferred?: (consumerId: number) => boolean): Promise<void> {
     const producers = this.#take('producer')
-    const consumers = this.#take('consumer')
+    const consumers = this.#take('consumer', isDeferred)
     if (producers.length + consumers.length === 0) return
     try {
       await this.#send({ now: this.#clock.now(), producers, consumers, brokers: [] })
     } catch (error) {
+      this.#inRound.clear()
       for (const [id] of producers) this.#markUnreported('producer', id)
       for (const [id] of consumers) this.#markUnreported('consumer', id)
       this.#logger.debug({ err: error }, 'could not report producer and consumer activity')
@@ -97,14 +108,19 @@ export class ActivityReporter {
     await this.#sending
   }
 
-  #seeWaiting(): void {
-    const now = this.#clock.monotonic()
-    if (now - this.#waitingSeenAt < WAITING_REPORT_MS) return
-    this.#waitingSeenAt = now
-    for (const id of this.#waiting.keys()) this.seen('consumer', id)
+  #reportDue(): Promise<void> {
+    const roundMs = Math.min(WAITING_REPORT_MS, this.#deadAfterMs() / REPORTS_PER_TIMEOUT_MIN)
+    // The timer fires just before or after a full second.
+    const round = Math.floor((this.#clock.now() + INTERVAL_MS / 2) / roundMs)
+    if (round !== this.#round) {
+      this.#round = round
+      this.#inRound.clear()
+      for (const id of this.#waiting.keys()) this.seen('consumer', id)
+    }
+    return this.report((id) => this.#inRound.has(id) && this.#waiting.has(id))
   }
 
-  #take(kind: ActorKind): (readonly [number, number])[] {
+  #take(kind: ActorKind, isDeferred?: (id: number) => boolean): (readonly [number, number])[] {
     const unreported = this.#unreported[kind]
     const recentSince = this.#clock.now() - REMEMBERED_MS
     for (const [id, at] of this.#seen[kind]) {
@@ -114,6 +130,8 @@ export class ActivityReporter {
     const taken: (readonly [number, number])[] = []
     for (const id of unreported) {
       if (taken.length === REPORTED_MAX) break
+      if (isDeferred?.(id) === true) continue
+      if (kind === 'consumer' && this.#waiting.has(id)) this.#inRound.add(id)
       unreported.delete(id)
       taken.push([id, this.#seen[kind].get(id)!])
     }

@@ -55,6 +55,7 @@ export class ClusterClient {
     this.activity = new ActivityReporter({
       clock,
       logger,
+      deadAfterMs: () => this.metadata.state.settings.deadAfterMs.consumer,
       send: (report) => this.metadata.callLeader(RPC.ACTIVITY, report, { timeoutMs: REPORT_TIMEOUT_MS }),
     })
     this.#closers.add('connections to brokers', () => links.close())

@@ -7,6 +7,7 @@ import {
   type Random,
   SharedRun,
   toError,
+  toFullSecond,
   TurnoverList,
 } from '@sluice/foundation'
 import {
@@ -327,7 +328,7 @@ export class MetadataFollower {
     const { waiting } = this.#waiters
     const question = {
       from: this.#version,
-      waitMs: waiting ? FOLLOW_HASTE_MS : FOLLOW_WAIT_MS,
+      waitMs: waiting ? FOLLOW_HASTE_MS : toFullSecond(FOLLOW_WAIT_MS),
       gatherMs: waiting ? 0 : FOLLOW_GATHER_MS,
       readsChunks: true,
     }

@@ -2,15 +2,16 @@
 export class Wakeup {
   readonly #waiters = new Set<() => void>()
 
-  /** Resolves at the next `wakeAll()`, after the timeout, or when `other` settles. */
-  wait(timeoutMs: number, other?: Promise<unknown>): Promise<void> {
+  /** Resolves at the next `wakeAll()`, or when `other` settles. After the timeout, it resolves with false. */
+  wait(timeoutMs: number, other?: Promise<unknown>): Promise<boolean> {
     return new Promise((resolve) => {
-      const wake = (): void => {
+      const end = (isWoken: boolean): void => {
         clearTimeout(timer)
         this.#waiters.delete(wake)
-        resolve()
+        resolve(isWoken)
       }
-      const timer = setTimeout(wake, Math.min(timeoutMs, 2 ** 31 - 1))
+      const wake = (): void => end(true)
+      const timer = setTimeout(end, Math.min(timeoutMs, 2 ** 31 - 1), false)
       this.#waiters.add(wake)
       void other?.then(wake, wake)
     })

@@ -1,3 +1,4 @@
+import { systemClock } from './clock.js'
 import { onAbort } from './on-abort.js'
 import { processLocal } from './process-local.js'
 import { systemRandom } from './random.js'
@@ -11,13 +12,18 @@ interface Interval {
 
 /** Node rounds to whole milliseconds, so a timer can fire this much early. */
 const EARLY_MS = 2
-const ORIGIN_SPREAD_MS = 1000
-const DEFERRED_MS = 1000
+const SECOND_MS = 1000
+const EXTENSION_MS_MAX = 100
+/** Shorter intervals have a random phase, because Raft ticks that coincide would split the votes of elections. */
+const ALIGNED_MS_MIN = 500
 
 interface SharedTimer {
   /** By length in milliseconds. */
   readonly intervals: Map<number, Interval>
+  /** A full second of the wall clock, on the monotonic clock. */
   originMs: number
+  /** The phase of the intervals below `ALIGNED_MS_MIN`. */
+  offsetMs: number
   /** When the timer fires, in milliseconds since the origin. */
   wakeMs: number
   /** The ticks up to this time since the origin have run. It is ahead of the clock after the timer has fired early. */
@@ -28,13 +34,15 @@ interface SharedTimer {
 const shared = processLocal((): SharedTimer => ({
   intervals: new Map(),
   originMs: 0,
+  offsetMs: 0,
   wakeMs: Infinity,
   firedMs: -Infinity,
 }))
 
 /**
  * Like `setInterval`, but all intervals of a process share one timer, and fire at multiples of their length from a
- * common origin. Waking an idle process costs more CPU time than most periodic checks do.
+ * common origin. Waking an idle process costs more CPU time than most periodic checks do. From 500 ms, intervals follow
+ * the seconds of the wall clock, so that an idle process receives its peers' periodic frames while it is awake anyway.
  *
  * The first run comes within one interval, and missed runs are skipped. The timer does not keep the process alive.
  * @param isDeferrable while it returns true, an interval below one second does not wake the process. A run then waits
@@ -78,13 +86,19 @@ export function nextSharedTick(intervalMs: number, signal?: AbortSignal): Promis
   })
 }
 
-/** Processes that start together must not tick together, which would split the votes of elections. */
+/** Shortens a wait so that it ends on a full second, when idle processes wake anyway. A wait that ends just before one is extended. */
+export function toFullSecond(waitMs: number): number {
+  const nowMs = systemClock.now()
+  return Math.floor((nowMs + waitMs + EXTENSION_MS_MAX) / SECOND_MS) * SECOND_MS - nowMs
+}
+
 function chooseOrigin(): void {
   const state = shared()
   const sinceFiredMs = elapsedMs() + EARLY_MS - state.firedMs
   // Consecutive calls of `nextSharedTick` keep their pace, although no interval exists between them.
-  if (sinceFiredMs >= 0 && sinceFiredMs < ORIGIN_SPREAD_MS) return
-  state.originMs = performance.now() - systemRandom().below(ORIGIN_SPREAD_MS)
+  if (sinceFiredMs >= 0 && sinceFiredMs < SECOND_MS) return
+  state.originMs = performance.now() - (systemClock.now() % SECOND_MS)
+  state.offsetMs = systemRandom().below(SECOND_MS)
   state.firedMs = -Infinity
 }
 
@@ -122,9 +136,9 @@ function setTimer(): void {
 }
 
 function latestRunMs({ runs, dueMs }: Interval, lengthMs: number): number {
-  if (lengthMs >= DEFERRED_MS) return dueMs
+  if (lengthMs >= SECOND_MS) return dueMs
   for (const isDeferrable of runs.values()) if (isDeferrable?.() !== true) return dueMs
-  return Math.ceil(dueMs / DEFERRED_MS) * DEFERRED_MS
+  return Math.ceil(dueMs / SECOND_MS) * SECOND_MS
 }
 
 function elapsedMs(): number {
@@ -136,5 +150,6 @@ function nextTickMs(lengthMs: number): number {
 }
 
 function nextMultiple(lengthMs: number, afterMs: number): number {
-  return (Math.floor(afterMs / lengthMs) + 1) * lengthMs
+  const offsetMs = lengthMs < ALIGNED_MS_MIN ? shared().offsetMs : 0
+  return (Math.floor((afterMs - offsetMs) / lengthMs) + 1) * lengthMs + offsetMs
 }

@@ -14,7 +14,7 @@ import type {
   SettleResponse,
 } from '@sluice/contracts'
 import { BrokerError, JOB_PROGRESS_BYTES_MAX } from '@sluice/domain'
-import type { Clock } from '@sluice/foundation'
+import { type Clock, toFullSecond } from '@sluice/foundation'
 import { CONSUMER_LEASE_BYTES_MAX, LEASE_MS_MAX, type LoggedSettlement } from '@sluice/partition'
 import type { ConsumerFilters } from './filters/consumer-filters.js'
 import { confirmConsumer, confirmEmpty } from './groups/consumer-state.js'
@@ -32,6 +32,9 @@ import { settleUnlessRejected } from './acks/rejected-jobs.js'
 import type { TakeoverFence } from './groups/takeover-fence.js'
 import { abortedTailOf } from '../replica/aborted-batches.js'
 import type { PartitionLeader } from '../replica/partition-replica.js'
+
+/** How long a waiting consumer's partition sleeps before it checks again, if nothing wakes it. */
+export const SLEEP_MS = 5000
 
 export interface LeaseParts {
   readonly reader: PartitionReader
@@ -230,7 +233,8 @@ export class MessageLeases {
       if (leftMs <= 0) return false
       const expiresInMs =
         Math.min(leases.nextExpiry() ?? Infinity, queue?.wakeAt ?? Infinity) - this.#leader.replica.appendTime
-      await this.#leader.awaitNews(consumerId, Math.min(leftMs, Math.max(expiresInMs, 1)))
+      const waitMs = Math.min(leftMs, Math.max(expiresInMs, 1), toFullSecond(SLEEP_MS))
+      await this.#leader.awaitNews(consumerId, waitMs)
     }
   }
 

@@ -1,9 +1,9 @@
 import type { LeaseRequest, SubscribeCall, SubscribeResponse, SubscriptionId } from '@sluice/contracts'
 import { BrokerError } from '@sluice/domain'
-import { systemClock, toError } from '@sluice/foundation'
+import { systemClock, toError, toFullSecond } from '@sluice/foundation'
 import type { RpcConnection } from '@sluice/rpc'
 import type { PartitionLeader, PartitionReplica } from '../replica/partition-replica.js'
-import { type LeaseParts, MessageLeases } from './message-leases.js'
+import { type LeaseParts, MessageLeases, SLEEP_MS } from './message-leases.js'
 import { isLeasable } from './filters/partition-filter.js'
 
 /** One waiting consume request, which can receive messages from any partition of its topic that this broker leads. */
@@ -15,8 +15,6 @@ interface Subscription {
   readonly end: (response: SubscribeResponse | Promise<SubscribeResponse>) => void
 }
 
-/** How long a partition sleeps before it checks again whether a consumer still has subscriptions. */
-const SLEEP_MS_MAX = 10_000
 /** The minimum interval at which subscriptions make a replica confirm its leadership. */
 const CONFIRM_MS = 20_000
 const NOTHING: SubscribeResponse = { kind: 'ended', raftGroupIds: [] }
@@ -111,7 +109,8 @@ export class Subscriptions {
   #confirmLeader(leader: PartitionLeader, nowMs: number): void {
     if (nowMs - (this.#confirmedMs.get(leader) ?? -Infinity) < CONFIRM_MS) return
     this.#confirmedMs.set(leader, nowMs)
-    leader.barrier().catch(() => undefined)
+    // The heartbeats of a Raft group that is awake serve the same purpose.
+    if (leader.replica.group.isQuiesced) leader.barrier().catch(() => undefined)
   }
 
   #subscriptionsOf(connection: RpcConnection): Set<Subscription> {
@@ -142,6 +141,7 @@ export class Subscriptions {
     try {
       // A new subscription must be in all of its queues before it is served, so that it is removed from each.
       await Promise.resolve()
+      let quietAt = Infinity
       for (let next = nextOf(queue); next !== undefined; next = nextOf(queue)) {
         const { request } = next
         const leases = leader.proposedLeases(request.consumerId)
@@ -149,8 +149,11 @@ export class Subscriptions {
         else {
           const expiry = leases.nextExpiry() ?? Infinity
           const wakeAt = Math.min(expiry, this.#parts.keyQueues.of(leader, request)?.wakeAt ?? Infinity)
-          const waitMs = Math.min(Math.max(wakeAt - leases.now, 1), SLEEP_MS_MAX)
-          await leader.awaitNews(request.consumerId, waitMs)
+          const { now } = leases
+          // Only an idle partition rounds its sleep, because that resets its timer.
+          const sleepMs = now < quietAt ? SLEEP_MS : toFullSecond(SLEEP_MS)
+          quietAt = now + SLEEP_MS / 2
+          await leader.awaitNews(request.consumerId, Math.min(Math.max(wakeAt - now, 1), sleepMs))
         }
       }
     } catch (error) {

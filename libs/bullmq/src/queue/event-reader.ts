@@ -97,6 +97,8 @@ export class EventReader {
     try {
       const from = { offset: Math.max(offset, (await this.#topic.bounds()).start) }
       for await (const message of this.#sluice.subscribe(this.#topic.name, { from, signal })) {
+        // After an idle period, the verification shows whether the topic has been restored, and then restarts this reader.
+        await this.#verifier.ready()
         if (signal.aborted) return
         if (this.#isReplaced && message.timestamp <= this.#readUpTo) continue
         this.#isReplaced = false

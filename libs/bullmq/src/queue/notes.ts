@@ -47,6 +47,10 @@ export class Notes {
     return json === undefined ? undefined : (JSON.parse(json) as NoteValue<Kind>)
   }
 
+  hasAny(kind: NoteKind): boolean {
+    return (this.#copy.kinds.get(kind)?.size ?? 0) > 0
+  }
+
   names<Kind extends NoteKind>(kind: Kind): NoteName<Kind>[] {
     return [...(this.#copy.kinds.get(kind)?.keys() ?? [])] as NoteName<Kind>[]
   }

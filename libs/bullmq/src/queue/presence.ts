@@ -4,7 +4,8 @@ import type { Notes } from './notes.js'
 
 /** Ends the id of a client that discards the completed jobs that it removes. A client without it has only hidden them. */
 export const CLIENT_SUFFIX = '.discards'
-const HEARTBEAT_MS = 30_000
+const HEARTBEAT_MS = 60_000
+const LIFETIME_MS = 90_000
 
 /** Lists a `Worker` or a `QueueEvents` in its queue's notes while it is open. */
 export class Presence {
@@ -19,7 +20,7 @@ export class Presence {
   async announce(name: string): Promise<void> {
     const client = { name, addr: `${hostname()}:${process.pid}`, openedAt: Date.now() }
     const renew = (): Promise<void> =>
-      this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + 3 * HEARTBEAT_MS })
+      this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + LIFETIME_MS })
     this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
     await renew()
   }

@@ -3,14 +3,15 @@ import { isMissing } from '../errors.js'
 import { nextRunOf } from '../next-run.js'
 import { Wakeup } from '../wakeup.js'
 
-const INTERVAL_MS = 5000
+const INTERVAL_MS = { used: 5000, idle: 300_000 }
 /** How long a call waits for a routine verification. Jobs must keep flowing while the metadata has no leader. */
 const ROUTINE_WAIT_MS = 1000
 const BACKOFF_MS = { first: 100, max: 2000 }
 
 /**
  * Decides when a queue's topics and group are verified: before its first use, when a request finds a part missing,
- * every five seconds while it is in use, and before the first call after an idle period. It backs off after a failure.
+ * every five seconds while it is in use, and before the first call after an idle period. An idle queue is verified
+ * every five minutes if it is watched. It backs off after a failure.
  */
 export class Verifier {
   /** Resolves after a verification that began after the call. */
@@ -22,6 +23,7 @@ export class Verifier {
   #timer: NodeJS.Timeout | undefined
   #recoveringCount = 0
   #isUsed = false
+  #isIdle = false
   #isClosed = false
   #backoffMs = 0
   #retryAt = 0
@@ -38,18 +40,22 @@ export class Verifier {
   }
 
   ready(): Promise<void> {
+    this.noteUse()
+    return this.#verified ?? this.recover()
+  }
+
+  /** Counts the queue as in use. After an idle period, it starts the verification for which `ready()` then waits. */
+  noteUse(): void {
     this.#isUsed = true
-    if (this.#verified === undefined) return this.recover()
-    if (this.#timer === undefined && !this.#isClosed) {
-      this.#schedule()
-      this.#verified = this.#verified.then(() => this.recheck())
-    }
-    return this.#verified
+    if (!this.#isIdle || this.#isClosed || this.#verified === undefined) return
+    this.#schedule()
+    this.#verified = this.#verified.then(() => this.recheck())
+    this.#verified.catch(() => undefined)
   }
 
   /** Verifies a queue that is believed to exist. It waits only briefly, and leaves a failure to the next verification. */
-  recheck(): Promise<void> {
-    return new Wakeup().wait(ROUTINE_WAIT_MS, this.verify())
+  async recheck(): Promise<void> {
+    await new Wakeup().wait(ROUTINE_WAIT_MS, this.verify())
   }
 
   /** Verifies a queue that may lack a part. Other calls wait for that, and fail with it. */
@@ -93,11 +99,18 @@ export class Verifier {
 
   #schedule(): void {
     clearTimeout(this.#timer)
+    this.#isIdle = false
     if (this.#isClosed) return
     this.#timer = setTimeout(() => {
-      if (this.#isUsed || this.#isWatched()) void this.recheck()
-      else this.#timer = undefined
+      const hasFailed = this.#backoffMs > 0
+      if (this.#isUsed || (hasFailed && this.#isWatched())) void this.recheck()
+      else this.#becomeIdle()
       this.#isUsed = false
-    }, INTERVAL_MS).unref()
+    }, INTERVAL_MS.used).unref()
+  }
+
+  #becomeIdle(): void {
+    this.#isIdle = true
+    if (this.#isWatched()) this.#timer = setTimeout(() => void this.recheck(), INTERVAL_MS.idle).unref()
   }
 }

@@ -199,7 +199,8 @@ export class Feed {
    * attempt has stored.
    */
   async #admit(message: Message): Promise<boolean> {
-    const { notes, native } = this.#queue
+    const { notes, native, verifier } = this.#queue
+    verifier.noteUse()
     await notes.refresh()
     const leftMs = (notes.get('dueAt', message.receiptId) ?? 0) - Date.now()
     if (leftMs > 0) {

@@ -8,6 +8,8 @@ const TRIM_INTERVAL_MS = 1000
 const TRIM_PAUSE_FACTOR = 5
 const TRIM_PAUSE_MS_MAX = 30_000
 const SWEEP_INTERVAL_MS = 30_000
+/** The interval while the worker knows no notes of jobs, or receives no jobs. */
+const IDLE_SWEEP_INTERVAL_MS = 300_000
 /** A sweep can scan the backlog for evicted tickets, so the pause after it is at least this multiple of its reads. */
 const SWEEP_PAUSE_FACTOR = 20
 const SWEEP_PAUSE_MS_MAX = 600_000
@@ -20,12 +22,19 @@ export class Housekeeping {
   #unswept: string[] = []
   #dueAt = -Infinity
   #sweepDueAt = performance.now() + SWEEP_INTERVAL_MS
+  #sweptAt = performance.now()
+  /** Whether the worker has received a job since the last sweep. */
+  #hasWorked = false
   #isRunning = false
   #isClosed = false
 
   constructor(queue: SharedQueue, onError: (error: unknown) => void) {
     this.#queue = queue
     this.#onError = onError
+  }
+
+  noteJob(): void {
+    this.#hasWorked = true
   }
 
   tick(): void {
@@ -54,10 +63,19 @@ export class Housekeeping {
     await applyTrims(this.#queue).catch(this.#onError)
   }
 
+  get #isSweepDue(): boolean {
+    const now = performance.now()
+    if (now < this.#sweepDueAt) return false
+    if (this.#unswept.length > 0 || now >= this.#sweptAt + IDLE_SWEEP_INTERVAL_MS) return true
+    return this.#hasWorked && JOB_NOTES.some((kind) => this.#queue.notes.hasAny(kind))
+  }
+
   async #sweep(): Promise<void> {
     const { notes, statuses, store } = this.#queue
-    if (!notes.isCrowded && performance.now() < this.#sweepDueAt) return
-    this.#sweepDueAt = performance.now() + SWEEP_INTERVAL_MS
+    if (!notes.isCrowded && !this.#isSweepDue) return
+    this.#sweptAt = performance.now()
+    this.#sweepDueAt = this.#sweptAt + SWEEP_INTERVAL_MS
+    this.#hasWorked = false
     await Promise.all([notes.refresh(), store.maintain()])
     const expired = notes.names('client').filter((id) => notes.get('client', id)!.expiresAt < Date.now())
     await Promise.all(expired.map((id) => notes.delete('client', id)))

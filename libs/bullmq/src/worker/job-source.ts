@@ -22,6 +22,8 @@ export type NextJob = [
 ]
 
 const TICK_MS = 100
+/** The interval of the timer while the worker has no job. */
+const IDLE_TICK_MS = 1000
 /** How long a fetch waits for a job that the broker reports as waiting. */
 const DELIVERY_MS = 1000
 /** How long a fetch waits for a job that is leased, perhaps to this worker. */
@@ -33,8 +35,8 @@ const COLLECTING_MS = { steady: 100, backlog: 3000 }
 /** The form of the tokens of BullMQ's main loop: the worker's id and a counter. */
 const MAIN_LOOP_TOKEN = /^[\da-f-]{36}:\d+$/
 const ERROR_PAUSE_MS = 1000
-/** A third of the idle time after which `sluice group delete` takes a group for unused. */
-const HEARTBEAT_MS = 3000
+/** Half of the idle time after which `sluice group delete` takes a group for unused. */
+const HEARTBEAT_MS = 5000
 const STALLED_IDS_MAX = 10_000
 
 /**
@@ -56,12 +58,15 @@ export class JobSource {
   readonly #feed: Feed
   readonly #readBacklog = nextRunOf(() => this.#backlog())
   #timer: NodeJS.Timeout | undefined
+  #tickMs: number | undefined
   #consumerId: number | undefined
   #interruptionCount = 0
   /** In monotonic milliseconds. */
   #heartbeatDueAt = 0
   #isClosed = false
   #hasFinishedJobs = false
+  /** Whether the last wait has timed out without a message, so that the next fetch need not ask for the backlog. */
+  #isQuiet = false
   /** The last time at which a job was waiting when an attempt ended, in monotonic milliseconds. */
   #backloggedAt = -Infinity
   /** When the main loop received the first of the jobs that it has not started, in monotonic milliseconds. */
@@ -135,7 +140,7 @@ export class JobSource {
       // BullMQ starts the jobs that it has collected only while it waits.
       else if (this.#feed.hasReady) await nextTurn()
       else if (limitedMsOf(this.#queue.notes) === 0) {
-        if (this.#startFeed()) await this.#feed.wakeup.wait(timeoutMs)
+        if (this.#startFeed()) this.#isQuiet = !(await this.#feed.wakeup.wait(timeoutMs))
       }
       return !isInterrupted()
     })
@@ -212,10 +217,13 @@ export class JobSource {
   async #fetch(token: string, isInterrupted: () => boolean, endsAt = Infinity): Promise<NextJob> {
     const [feed, { notes }] = [this.#feed, this.#queue]
     if (limitedMsOf(notes) > 0) await notes.refresh()
-    let deadline = Math.min(performance.now() + DELIVERY_MS, endsAt)
+    // The backlog also decides when to publish `drained`.
+    const isQuiet = this.#isQuiet && !this.#hasFinishedJobs
+    this.#isQuiet = false
+    let deadline = isQuiet ? 0 : Math.min(performance.now() + DELIVERY_MS, endsAt)
     while (!isInterrupted()) {
       if (limitedMsOf(notes) > 0) return [undefined, undefined, limitedMsOf(notes)]
-      this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref()
+      if (this.#timer === undefined) this.#tickEvery(TICK_MS)
       if (!this.#startFeed()) {
         await this.#queue.ready()
         continue
@@ -307,6 +315,8 @@ export class JobSource {
     const { name, maxStalledCount = 1 } = this.#options
     const { message } = arrival
     const job = startedJson(notes, message)
+    this.#tickEvery(TICK_MS)
+    this.#housekeeping.noteJob()
     if (name !== undefined) job.processedBy = name
     if (message.previousLeaseExpired || notes.get('history', message.receiptId)?.endedInStall === true) {
       const stallsMax = message.previousLeaseExpired ? crashesMaxOf(this.#options) : maxStalledCount
@@ -339,10 +349,20 @@ export class JobSource {
     this.#housekeeping.tick()
     const [now, dueAt] = [performance.now(), this.#leasedUntil]
     this.#keepGroupActive(now)
-    for (const lock of this.#ownLocks()) {
+    const locks = this.#ownLocks()
+    for (const lock of locks) {
       if (now <= lock.tickDueAt) lock.tickDueAt = dueAt
       if (lock.expiresAt < now) void this.#stall(lock)
     }
+    const isBusy = locks.length > 0 || this.#feed.hasReady || this.#queue.trims.size > 0
+    this.#tickEvery(isBusy ? TICK_MS : IDLE_TICK_MS)
+  }
+
+  #tickEvery(tickMs: number): void {
+    if (tickMs === this.#tickMs || this.#isClosed) return
+    this.#tickMs = tickMs
+    clearInterval(this.#timer)
+    this.#timer = setInterval(() => this.#tick(), tickMs).unref()
   }
 
   /** The time until which a valid lease lasts. The client library extends it well before half of it has passed. */

@@ -6,6 +6,7 @@ import { readCaFile } from './ca-file.js'
 import { parseProxy } from './connector.js'
 import { Endpoint } from './endpoint.js'
 import { findReady } from './find-ready.js'
+import { IdlePolls } from './idle-polls.js'
 import { intendedWaitOf } from './intended-wait.js'
 import { KeyCache, type KeyFunction } from './key-cache.js'
 import { SilentConnectionError } from './probe.js'
@@ -63,6 +64,7 @@ const DETOUR_CODES = new Set(['NO_QUORUM', 'TIMEOUT', 'NOT_READY'])
 export class ClusterRequests {
   readonly startup: StartupWait
   readonly purposes = new TopicPurposes()
+  readonly idlePolls = new IdlePolls()
   readonly #endpoints: readonly Endpoint[]
   readonly #onRetry: ((error: SluiceError) => void) | undefined
   readonly #keys: KeyCache | undefined

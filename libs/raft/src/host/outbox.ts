@@ -106,9 +106,12 @@ export class Outbox {
     return !this.isEmpty
   }
 
-  /** Sends an empty frame as a process-level heartbeat, unless the peer was sent Raft messages since the last call. */
-  beat(peer: NodeId): void {
-    if (!this.#spokenTo.delete(peer)) this.#send(peer, [], 'urgent')
+  /**
+   * Sends an empty frame as a process-level heartbeat, unless the peer was sent Raft messages since the last call.
+   * @param isRequired sends it in any case, because the next call would be too late
+   */
+  beat(peer: NodeId, isRequired = false): void {
+    if (!this.#spokenTo.delete(peer) || isRequired) this.#send(peer, [], 'urgent')
     this.#last = undefined
   }
 

@@ -104,7 +104,8 @@ export class RaftHost implements GroupHost {
   start(): void {
     invariant(this.#ticker === undefined, 'a RaftHost can be started only once')
     this.#ticker = new Ticker({
-      ...this.#timings,
+      tickMs: this.#timings.tickMs,
+      idleTicks: this.#idleTicks,
       scheduler: this.#scheduler,
       tick: (skippedTicks) => this.#tick(skippedTicks),
     })
@@ -300,7 +301,7 @@ export class RaftHost implements GroupHost {
       this.#ticksToBeat = 0
       if (this.#isIdle) this.#ticker?.slowDown()
       else this.#ticker?.speedUp()
-      for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
+      for (const peer of this.#watch.peers()) this.#outbox.beat(peer, this.#ticker?.isSlow)
       this.#respondToUnknownPeers()
       if (!this.#scheduled) this.#options.transport.flush?.()
     } catch (error) {
@@ -367,10 +368,15 @@ export class RaftHost implements GroupHost {
     return store.stalledMs > this.#timings.diskStallMs && isStallShared?.() !== true
   }
 
-  /** True if no timer can expire before the next heartbeat, even if that is late. */
+  /** An idle host sends two keep-alives per election timeout. */
+  get #idleTicks(): number {
+    return Math.max(this.#timings.heartbeatTicks, Math.floor(this.#timings.electionTicks / 2))
+  }
+
+  /** True if no timer can expire before the next keep-alive. */
   get #isIdle(): boolean {
     const isWaiting = this.#awake.size > 0 || this.#waker.hasWaiting || this.#offers.hasRetries
-    return !isWaiting && this.#watch.staysUpFor(this.#timings.heartbeatTicks + 1)
+    return !isWaiting && this.#watch.staysUpFor(this.#idleTicks - 1)
   }
 
   /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */

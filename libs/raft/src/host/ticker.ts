@@ -3,11 +3,12 @@ import type { TurnScheduler } from './turn-scheduler.js'
 interface TickerParts {
   readonly scheduler: TurnScheduler
   readonly tickMs: number
-  readonly heartbeatTicks: number
+  /** The interval of an idle host's keep-alives. */
+  readonly idleTicks: number
   readonly tick: (skippedTicks: number) => void
 }
 
-/** A host's timer. While the host is idle, it fires only for heartbeats, and counts the ticks that it has skipped. */
+/** A host's timer. While the host is idle, it fires only for keep-alives, and counts the ticks that it has skipped. */
 export class Ticker {
   readonly #parts: TickerParts
   #cancel: (() => void) | undefined
@@ -24,16 +25,16 @@ export class Ticker {
     return this.#isSlow
   }
 
-  /** Since the last tick. At most `heartbeatTicks`, so that a stall of this process does not count against its peers. */
+  /** Since the last tick. At most `idleTicks`, so that a stall of this process does not count against its peers. */
   get skippedTicks(): number {
-    return Math.min(Math.floor(this.#elapsedTicks()), this.#parts.heartbeatTicks)
+    return Math.min(Math.floor(this.#elapsedTicks()), this.#parts.idleTicks)
   }
 
   /** Call it during a tick. It has no effect if the scheduler has no clock. */
   slowDown(): void {
     if (this.#isSlow || this.#cancel === undefined) return
     this.#tickedAt = this.#parts.scheduler.monotonic?.()
-    if (this.#tickedAt !== undefined) this.#fireEvery(this.#parts.heartbeatTicks)
+    if (this.#tickedAt !== undefined) this.#fireEvery(this.#parts.idleTicks)
   }
 
   speedUp(): void {
@@ -54,12 +55,13 @@ export class Ticker {
   }
 
   #fire(): void {
-    const { scheduler, heartbeatTicks, tick } = this.#parts
+    const { scheduler, idleTicks, tick } = this.#parts
     const ticks = this.#tickedAt === undefined ? 1 : Math.round(this.#elapsedTicks())
     // A shared timer can run the new interval together with the one that it replaces.
     if (ticks === 0) return
     this.#tickedAt = this.#isSlow ? scheduler.monotonic?.() : undefined
-    tick(Math.min(ticks - 1, heartbeatTicks))
+    // A stall of this process does not count against its peers.
+    tick(ticks > idleTicks + 1 ? 0 : ticks - 1)
   }
 
   #elapsedTicks(): number {

@@ -23,7 +23,8 @@ interface Watch {
   reached: number
 }
 
-const POLL_MS = 5000
+/** A leader that hangs ends a poll earlier, because its connection falls silent. */
+const POLL_MS = 20_000
 const RETRY_MS = 200
 
 /**

@@ -1,4 +1,5 @@
 import type { LeaseClient, Subscription } from '@sluice/broker-client'
+import { WAIT_MS_MAX } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -18,11 +19,8 @@ interface PushParts {
   readonly responseBytesMax: number
 }
 
-/**
- * A leader that hangs cannot report that it was replaced, so this bounds how long a waiting request misses the new
- * leader's messages.
- */
-const SUBSCRIPTION_MS = 5000
+/** A subscription lasts as long as its request. A leader that hangs ends it earlier, because its connection falls silent. */
+const SUBSCRIPTION_MS = WAIT_MS_MAX
 /**
  * Each subscription occupies one of the 8192 requests that may be in flight to a broker. Further requests share long
  * polls instead.

@@ -4,6 +4,7 @@ import { expiriesLeft } from '../held/expiries-left.js'
 import { MESSAGES_MAX } from '../options.js'
 import { Overlap } from './overlap.js'
 import { PrefetchWindow } from './prefetch-window.js'
+import { LONG_POLL_MS } from '../../requests/idle-polls.js'
 import type { Registration } from '../registration/registration.js'
 
 /** How many messages a consumer can process and prefetch, as set by its options. */
@@ -44,7 +45,6 @@ const GROWING_EXPIRIES_MIN = 2
 const NEW_JOB = { delivery_count: 1 }
 /** How long a consumer does not prefetch after a response with `avoid_prefetch`. */
 const AVOID_PREFETCH_MS = 5000
-const LONG_POLL_MS = 20_000
 /** How long a fetch waits for messages that exist but cannot be delivered yet, with `follow: false`. */
 const DRAIN_POLL_MS = 500
 /** How long a prefetched message may wait for a handler before it is released. */

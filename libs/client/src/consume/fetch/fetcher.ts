@@ -1,4 +1,5 @@
 import { type RequestOptions, newKey } from '../../requests/cluster-requests.js'
+import { LONG_POLL_MS } from '../../requests/idle-polls.js'
 import { isCode, SluiceError } from '../../sluice-error.js'
 import { lagOf } from '../registration/consumer-identity.js'
 import type { MessageFields } from '../handler/received-message.js'
@@ -58,6 +59,7 @@ export class Fetcher {
   #previousLag: number | undefined
   /** The earliest monotonic time at which the latest attempt of a fetch can have been sent. */
   #sentAt = 0
+  #wasEmpty = false
   #interrupting: AbortController | undefined
 
   /**
@@ -100,13 +102,20 @@ export class Fetcher {
   }
 
   /**
-   * Fetches up to `countMax` messages, and long-polls for up to `waitMs` if there are none.
+   * Fetches up to `countMax` messages, and long-polls for up to `waitMsMax` if there are none.
    * @param holding request fields that stop the cluster from delivering a message's last attempt while the consumer
    * holds other messages
    * @throws SluiceError
    */
-  async fetch(countMax: number, waitMs: number, holding: object, isInterruptible: boolean): Promise<Fetched> {
-    const { member, leases, ephemeral, workerName } = this.#registration
+  async fetch(
+    countMax: number,
+    waitMsMax: number,
+    holding: object,
+    isInterruptible: boolean,
+  ): Promise<Fetched> {
+    const { member, leases, ephemeral, workerName, requests } = this.#registration
+    const isIdle = this.#wasEmpty && waitMsMax === LONG_POLL_MS
+    const waitMs = isIdle ? requests.idlePolls.join() : waitMsMax
     const { signal } = this.#stopping
     const polling = { member, max_messages: countMax, wait_ms: waitMs }
     // With `share_last_attempts`, a last attempt runs alone only if its message may have crashed a process.
@@ -125,6 +134,7 @@ export class Fetcher {
           : this.#consume(fields, options))
         ephemeral?.skipped(fetched.skipped)
         ephemeral?.received(fetched.messages)
+        this.#wasEmpty = waitMs > 0 && fetched.messages.length === 0
         return fetched
       } catch (error) {
         if (signal.aborted) return this.#recall(idempotencyKey)

@@ -27,7 +27,7 @@ const PROGRESS_DELAY_MS = 20
 
 /**
  * Extends the leases of prefetched and running messages, with one timer for all of them. The timer fires ten times per
- * lease duration, and extends every lease of which a quarter has passed. Progress values are sent as extensions too,
+ * lease duration while a lease is held, and extends every lease of which a quarter has passed. Progress values are sent as extensions too,
  * and a delivery has at most one extension in flight. A rejected extension tells which leases are lost and which jobs
  * are cancelled.
  */
@@ -38,14 +38,13 @@ export class Leases {
   readonly #progress = new Map<Delivery, JobValue>()
   #progressTimer: NodeJS.Timeout | undefined
   #leaseMs: number
-  #timer: NodeJS.Timeout
+  #timer: NodeJS.Timeout | undefined
   /** The partition and offset of the previous response's first message, if its lease had expired on arrival. */
   #expiredOnArrival: string | undefined
 
   constructor(parts: LeasesParts) {
     this.#parts = parts
     this.#leaseMs = parts.leaseMs
-    this.#timer = this.#startTimer()
   }
 
   get intervalMs(): number {
@@ -85,6 +84,7 @@ export class Leases {
 
   add(delivery: Delivery): void {
     this.#held.add(delivery)
+    this.#timer ??= this.#startTimer()
   }
 
   delete(delivery: Delivery): void {
@@ -162,7 +162,11 @@ export class Leases {
   }
 
   #startTimer(): NodeJS.Timeout {
-    return setInterval(() => void this.extendDue(), this.intervalMs).unref()
+    return setInterval(() => {
+      if (this.#held.size > 0) return void this.extendDue()
+      clearInterval(this.#timer)
+      this.#timer = undefined
+    }, this.intervalMs).unref()
   }
 
   #extend(deliveries: readonly Delivery[], leaseMs: number, retryMs: number): Promise<void> {

@@ -17,7 +17,7 @@ const SUBJECTS = {
   Storage: [8, 19, 35, 40],
   'Damaged data': [48, 69, 70, 71],
   'Failures, recovery and backups': [14, 32, 44, 45, 46, 60],
-  Performance: [26, 66, 74, 75, 79],
+  Performance: [26, 66, 74, 75, 79, 103],
   'Testing and upgrades': [7, 15, 41],
 }
 

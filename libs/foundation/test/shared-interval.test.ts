@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals'
-import { nextSharedTick, sharedInterval } from '../src/shared-interval.js'
+import { nextSharedTick, sharedInterval, toFullSecond } from '../src/shared-interval.js'
 
 beforeEach(() => void jest.useFakeTimers())
 
@@ -8,17 +8,40 @@ afterEach(() => void jest.useRealTimers())
 test('intervals that start at different times fire together, on one timer, until each is cancelled', () => {
   const fast: number[] = []
   const slow: number[] = []
-  const cancelFast = sharedInterval(100, () => fast.push(performance.now()))
+  const cancelFast = sharedInterval(500, () => fast.push(performance.now()))
   jest.advanceTimersByTime(37)
   fast.length = 0
-  const cancelSlow = sharedInterval(500, () => slow.push(performance.now()))
+  const cancelSlow = sharedInterval(1000, () => slow.push(performance.now()))
   jest.advanceTimersByTime(2000)
-  expect([fast.length, slow.length, jest.getTimerCount()]).toEqual([20, 4, 1])
+  expect([fast.length, slow.length, jest.getTimerCount()]).toEqual([4, 2, 1])
   expect(fast).toEqual(expect.arrayContaining(slow))
   cancelFast()
   jest.advanceTimersByTime(1000)
   cancelSlow()
-  expect([fast.length, slow.length, jest.getTimerCount()]).toEqual([20, 6, 0])
+  expect([fast.length, slow.length, jest.getTimerCount()]).toEqual([4, 3, 0])
+})
+
+test('an interval of 500 ms follows the wall clock, and a shorter one has a random phase', () => {
+  const phasesOf = (intervalMs: number): Set<number> => {
+    const phases = new Set<number>()
+    for (let count = 0; count < 20; count++) {
+      jest.advanceTimersByTime(1237)
+      const cancel = sharedInterval(intervalMs, () => phases.add(Date.now() % intervalMs))
+      jest.advanceTimersByTime(intervalMs)
+      cancel()
+    }
+    return phases
+  }
+  expect([...phasesOf(500)]).toEqual([0])
+  expect(phasesOf(100).size).toBeGreaterThan(1)
+})
+
+test('a wait is shortened to a full second, or extended by at most 100 ms', () => {
+  const waitsMs = [0, 3, 899, 900].map((nowMs) => {
+    jest.setSystemTime(nowMs)
+    return toFullSecond(2000)
+  })
+  expect(waitsMs).toEqual([2000, 1997, 1101, 2100])
 })
 
 test('after a stall, an interval runs once and reports its delay', () => {

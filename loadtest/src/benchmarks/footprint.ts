@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { freePort } from '@sluice/e2e'
 import { delay, median } from '@sluice/foundation'
+import { IDLE_QUEUE_COUNT, type IdleCost, idleCosts } from '../idle-cost.js'
 import { print } from '../output.js'
 import type { RunContext } from '../runner.js'
 import { sized } from '../smoke.js'
@@ -30,6 +31,7 @@ interface Footprint {
   readonly memoryMegabytes: number
   readonly diskMegabytes: number
   readonly stopSeconds: number
+  readonly idle: Awaited<ReturnType<typeof idleCosts>> | undefined
 }
 
 /** The proportional set size of a process and its descendants, which counts shared pages once. */
@@ -41,7 +43,11 @@ function memoryKilobytes(pid: string): number {
 
 async function measure(
   args: readonly string[],
-  { cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv },
+  {
+    cwd,
+    env,
+    measuresIdle,
+  }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv; readonly measuresIdle: boolean },
   signal: AbortSignal,
 ): Promise<Footprint> {
   const folder = mkdtempSync(path.join(tmpdir(), 'sluice-footprint-'))
@@ -71,6 +77,8 @@ async function measure(
     await delay(IDLE_MS, signal)
     const memoryMegabytes = memoryKilobytes(String(child.pid)) / 1024
     const diskMegabytes = Number.parseInt(execFileSync('du', ['-sm', folder], { encoding: 'utf8' }))
+    const url = `http://127.0.0.1:${place.SLUICE_PORT}`
+    const idle = measuresIdle ? await idleCosts({ pid: child.pid!, url }, signal) : undefined
     const stoppedMs = performance.now()
     child.kill('SIGTERM')
     await exited
@@ -78,6 +86,7 @@ async function measure(
       readySeconds,
       memoryMegabytes,
       diskMegabytes,
+      idle,
       stopSeconds: (performance.now() - stoppedMs) / 1000,
     }
   } finally {
@@ -113,12 +122,17 @@ export async function run(_flags: object, { closers, signal }: RunContext): Prom
       samples[i]!.push(
         await measure(
           args,
-          { cwd, env: args === testBroker ? { SLUICE_CACHE_DIR: `${caches}/${round}` } : {} },
+          {
+            cwd,
+            env: args === testBroker ? { SLUICE_CACHE_DIR: `${caches}/${round}` } : {},
+            measuresIdle: round === 0 && args !== testBroker,
+          },
           signal,
         ),
       )
   const rows = forms.map(([name], i) => {
-    const of = (field: keyof Footprint): number => median(samples[i]!.map((sample) => sample[field]))
+    const of = (field: Exclude<keyof Footprint, 'idle'>): number =>
+      median(samples[i]!.map((sample) => sample[field]))
     return [
       name,
       `${of('readySeconds').toFixed(1)} s`,
@@ -128,5 +142,14 @@ export async function run(_flags: object, { closers, signal }: RunContext): Prom
     ]
   })
   print(tableLines(['', 'ready after', 'memory', 'disk', 'stop'], rows).join('\n'))
+  const idleRows = forms.flatMap(([name], i) => {
+    const { idle } = samples[i]![0]!
+    return idle === undefined ? [] : [[name, costText(idle.empty), costText(idle.withQueues)]]
+  })
+  print(tableLines(['idle', 'empty', `${IDLE_QUEUE_COUNT} queues with workers`], idleRows).join('\n'))
   return true
+}
+
+function costText({ corePercent, wakeUpsPerSecond }: IdleCost): string {
+  return `${corePercent.toFixed(1)}% of a core, ${wakeUpsPerSecond.toFixed(0)} wake-ups/s`
 }

@@ -24,9 +24,20 @@ test('an idle broker keeps the pace of its keep-alives, and stays within its bud
   await delay(SAMPLE_MS)
   const traffic = await meter.during(() => delay(3 * SAMPLE_MS))
   const perSecond = (kind: string): number => countOf(traffic, 'broker-2', kind).frames / 30
-  expect(perSecond('Raft keep-alive')).toBeCloseTo(4 / 0.3, 0)
+  expect(perSecond('Raft keep-alive')).toBeCloseTo(4 / 0.5, 0)
   expect(perSecond('RPC')).toBeLessThan(14.5)
   expect(perSecond('RPC FIND_DEAD')).toBeLessThan(0.5)
+})
+
+test('an idle cluster sends its frames at the half seconds of the wall clock', async () => {
+  let frames = 0
+  for (let count = 0; count < 20; count++) {
+    await delay(550 - (Date.now() % 500))
+    const traffic = await meter.during(() => delay(400))
+    for (const kind of ['RPC', 'Raft']) frames += countOf(traffic, 'broker-2', kind).frames
+  }
+  // Only rare work, such as the statistics, has timers of its own.
+  expect(frames).toBeLessThan(10)
 })
 
 test('idle partitions add no bytes to the statistics, and send nothing while a broker is down', async () => {

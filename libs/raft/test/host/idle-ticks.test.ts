@@ -45,10 +45,22 @@ class TimedCluster extends HostCluster {
 test('idle hosts wake only for keep-alives, until a group wakes', async () => {
   const cluster = await TimedCluster.quiesced()
   await cluster.pass(3000)
-  expect([cluster.wakeCount, cluster.takeFrames().length]).toEqual([30, 60])
+  expect([cluster.wakeCount, cluster.takeFrames().length]).toEqual([18, 36])
   await cluster.propose(1, 'a')
   await cluster.pass(500)
-  expect(cluster.wakeCount).toBe(45)
+  expect(cluster.wakeCount).toBe(33)
+})
+
+test('a host that becomes idle sends a frame at least every 500 ms', async () => {
+  const cluster = await TimedCluster.quiesced()
+  await cluster.propose(1, 'a')
+  let [sentAt, gapMs] = [cluster.nowMs, 0]
+  for (let passedMs = 0; passedMs < 4000; passedMs += STEP_MS) {
+    await cluster.pass(STEP_MS)
+    gapMs = Math.max(gapMs, cluster.nowMs - sentAt)
+    if (cluster.takeFrames().some(({ from }) => from === 2)) sentAt = cluster.nowMs
+  }
+  expect(gapMs).toBe(500)
 })
 
 test.each([

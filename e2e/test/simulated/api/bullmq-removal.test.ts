@@ -822,7 +822,8 @@ test('a hidden job whose ticket was evicted stays hidden after a sweep, and is t
   await evictTickets()
   expect((await sluice.job({ topic: 'mail', id: jobs[0]!.id! }).status()).state).toBe('unknown')
   await storeNotes({ [`removed/${jobs[0]!.id!}`]: true })
-  await delay(70_000)
+  // The worker does not know the note, so only its idle sweep reads it.
+  await delay(310_000)
   expect(await storedCount()).toBe(2)
   expect(await openQueue(client).getCompleted()).toMatchObject([{ data: 2 }])
   expect(await storedCount()).toBe(1)

@@ -27,6 +27,7 @@ export class Notes {
   #copy = emptyCopy()
   /** Whether the next refresh must read the topic from its start. */
   #isOutdated = true
+  #hasNewJobNote = false
 
   constructor(owner: Owner) {
     this.#verifier = owner.verifier
@@ -42,13 +43,14 @@ export class Notes {
     return this.#copy.characters > CHARACTERS_MAX / 2
   }
 
+  /** Whether the copy has a note of a job, or this process has stored one since. */
+  get hasJobNotes(): boolean {
+    return this.#hasNewJobNote || JOB_NOTES.some((kind) => (this.#copy.kinds.get(kind)?.size ?? 0) > 0)
+  }
+
   get<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>): NoteValue<Kind> | undefined {
     const json = this.#copy.kinds.get(kind)?.get(name)
     return json === undefined ? undefined : (JSON.parse(json) as NoteValue<Kind>)
-  }
-
-  hasAny(kind: NoteKind): boolean {
-    return (this.#copy.kinds.get(kind)?.size ?? 0) > 0
   }
 
   names<Kind extends NoteKind>(kind: Kind): NoteName<Kind>[] {
@@ -56,7 +58,8 @@ export class Notes {
   }
 
   async set<Kind extends NoteKind>(kind: Kind, name: NoteName<Kind>, value: NoteValue<Kind>): Promise<void> {
-    const isFull = this.#copy.characters > CHARACTERS_MAX && JOB_NOTES.some((one) => one === kind)
+    const isJobNote = JOB_NOTES.some((one) => one === kind)
+    const isFull = this.#copy.characters > CHARACTERS_MAX && isJobNote
     const json = JSON.stringify(value)
     const count = this.#copy.kinds.get(kind)?.size ?? 0
     const fitsReserve = json.length <= RESERVE.characters && count < RESERVE.countPerKind
@@ -65,6 +68,7 @@ export class Notes {
       throw new SluiceError('OVERLOADED', text, { retriable: true, outcome: 'no' })
     }
     await this.topic.append(`${kind}/${name}`, json)
+    this.#hasNewJobNote ||= isJobNote
   }
 
   /** Deletes a note, and returns whether it existed. Refresh the copy first, because a note that the copy lacks is not deleted. */
@@ -86,6 +90,7 @@ export class Notes {
   }
 
   async #refresh(): Promise<void> {
+    this.#hasNewJobNote = false
     // An old copy may have missed tombstones that compaction has deleted since.
     const isRecent = !this.#isOutdated && Date.now() - this.#copy.readAt < DAY_MS / 2
     if (isRecent && (await this.#update(this.#copy).catch(ignoring('OFFSET_OUT_OF_RANGE')))) return

@@ -67,7 +67,7 @@ export class Housekeeping {
     const now = performance.now()
     if (now < this.#sweepDueAt) return false
     if (this.#unswept.length > 0 || now >= this.#sweptAt + IDLE_SWEEP_INTERVAL_MS) return true
-    return this.#hasWorked && JOB_NOTES.some((kind) => this.#queue.notes.hasAny(kind))
+    return this.#hasWorked && this.#queue.notes.hasJobNotes
   }
 
   async #sweep(): Promise<void> {

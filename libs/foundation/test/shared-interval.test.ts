@@ -84,7 +84,7 @@ test('a wait for the next tick ends with it or with its signal, and leaves no ti
 })
 
 test.each([
-  { others: 'another interval', intervalsMs: [500] },
+  { others: 'another interval', intervalsMs: [300] },
   { others: 'no other interval', intervalsMs: [] },
 ])(
   'with $others, consecutive waits end once per tick, even if the timer fires early',

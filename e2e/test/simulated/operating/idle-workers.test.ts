@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { eventually } from '@sluice/foundation/testing'
-import { countOf, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
+import { countOf, type Traffic, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
 import type { SimulatedService } from '../../../src/simulation/simulated-service.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
 import { cluster, sluice, useClusterPerTest } from '../fixture.js'
@@ -21,7 +21,7 @@ test('workers that start at different times renew their long polls together, and
     await delay(LONG_POLL_MS / QUEUE_COUNT)
   }
   await delay(2 * LONG_POLL_MS)
-  const seconds = []
+  const seconds: Traffic[] = []
   for (let second = 0; second < LONG_POLL_MS / 1000; second++)
     seconds.push(await meter.during(() => delay(1000)))
   const framesOf = (kind: string): number[] =>

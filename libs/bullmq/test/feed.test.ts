@@ -31,7 +31,12 @@ function openFeed(concurrency: number) {
     return Object.assign(ended, { setConcurrency: (count: number) => (worker.concurrency = count) })
   }
   const notes = { refresh: () => Promise.resolve(), get: () => undefined }
-  const feed = new Feed({ sluice: { work }, notes } as unknown as SharedQueue, concurrency, () => ({}))
+  const verifier = { noteUse: () => undefined }
+  const feed = new Feed(
+    { sluice: { work }, notes, verifier } as unknown as SharedQueue,
+    concurrency,
+    () => ({}),
+  )
   let endFetch!: () => void
   void feed.wanting(() => new Promise<void>((resolve) => (endFetch = resolve)))
   feed.start()

@@ -115,8 +115,10 @@ function fire(): void {
   try {
     state.intervals.forEach((interval, lengthMs) => {
       if (interval.dueMs > nowMs) return
-      const lateMs = Math.max(0, nowMs - EARLY_MS - interval.dueMs)
-      interval.dueMs = nextMultiple(lengthMs, nowMs)
+      const nextMs = nextMultiple(lengthMs, nowMs)
+      // The delay covers every run that is skipped, including one that is about to be due.
+      const lateMs = Math.max(nowMs - EARLY_MS, nextMs - lengthMs, interval.dueMs) - interval.dueMs
+      interval.dueMs = nextMs
       interval.runs.forEach((_isDeferrable, run) => run(lateMs))
     })
   } finally {

@@ -36,6 +36,25 @@ test('an interval of 500 ms follows the wall clock, and a shorter one has a rand
   expect(phasesOf(100).size).toBeGreaterThan(1)
 })
 
+test('the delays of a deferred interval account for all its skipped runs, whatever its phase', () => {
+  const totals = new Set<number>()
+  for (let count = 0; count < 200; count++) {
+    jest.advanceTimersByTime(1237)
+    let total = 0
+    const cancel = sharedInterval(
+      20,
+      (lateMs) => (total += 1 + Math.floor(lateMs / 20)),
+      () => true,
+    )
+    jest.advanceTimersToNextTimer()
+    total = 0
+    jest.advanceTimersToNextTimer()
+    cancel()
+    totals.add(total)
+  }
+  expect([...totals]).toEqual([50])
+})
+
 test('a wait is shortened to a full second, or extended by at most 100 ms', () => {
   const waitsMs = [0, 3, 899, 900].map((nowMs) => {
     jest.setSystemTime(nowMs)

@@ -134,7 +134,11 @@ const REQUESTS = [
 ]
 
 const CONNECTIONS = [
-  ['Connections', count(ofBroker('kafka-server', 'CONNECTIONS_MAX')), 'The broker accepts no more.'],
+  [
+    'Connections',
+    count(ofBroker('kafka-server', 'CONNECTIONS_MAX')),
+    'A new one replaces an idle or stalled one, or is closed. Open files set [another limit](#requests-in-flight).',
+  ],
   ['Idle time of a connection', time(IDLE_MS), 'The broker closes the connection.'],
   [
     'Wait of a forwarded batch for a leader',
@@ -158,7 +162,7 @@ const CONNECTIONS = [
     'The broker closes the oldest ones of the address that uses the most.',
   ],
   [
-    'List elements of requests in flight',
+    'List elements of fetches in flight, and again of all other requests',
     `${count(LARGE_REQUEST_LIMITS.tenantElementsMax)} per key, and ${count(LARGE_REQUEST_LIMITS.elementsMax)} in total`,
     `Requests with more than ${count(LARGE_REQUEST_LIMITS.smallElementsMax)} elements wait.`,
   ],

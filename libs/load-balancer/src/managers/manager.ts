@@ -5,6 +5,7 @@ import {
   delay,
   endedWithin,
   messageOf,
+  noteLimitReached,
   sharedInterval,
   systemClock,
   systemRandom,
@@ -16,9 +17,16 @@ import { managerPass, OPENNESS, type Openness } from '@sluice/service'
 import type { ManagerAddress } from './address.js'
 import type { HttpAttempt } from './attempt.js'
 import { requestUpgrade, type UpgradeResponse } from './upgrade.js'
+import { countedConnector } from './outgoing-connection.js'
 import type { UpstreamFailure } from './upstream-failure.js'
 
 type ClusterTls = NonNullable<RelayLinkOptions['credentials']>['tls']
+
+/**
+ * Each kind has its own limit and its own HTTP connections. Long polls for messages (`polling`) and for jobs (`watching`)
+ * therefore cannot block the requests that would end their wait, and the health verdict is readable at every other limit.
+ */
+export type RequestKind = 'common' | 'polling' | 'watching' | 'verdict' | 'other'
 
 /** A request to forward to a manager, in at least one of two forms. */
 export interface UpstreamRequest {
@@ -47,7 +55,7 @@ export interface RelayableRequest {
 }
 
 export interface ManagerLimits {
-  /** Per manager, for the common path and again for all other requests. Further requests wait for a free connection until they time out. */
+  /** Per manager and `RequestKind`. Further requests wait for a free connection until they time out. */
   readonly connectionsMax: number
   readonly connectTimeoutMs: number
   readonly healthIntervalMs: number
@@ -104,9 +112,7 @@ export class Manager {
   readonly #tls: ClusterTls
   /** The header that proves the cluster secret, for every HTTP request. */
   readonly #pass: Readonly<Record<string, string>>
-  readonly #commonPool: Pool
-  /** Separate, so that an ack never waits for a connection behind lists or long polls for jobs. */
-  readonly #waitablePool: Pool
+  readonly #pools: Readonly<Record<RequestKind, Pool>>
   /** For the load balancer's own requests, such as health checks. */
   readonly #ownRequests: Pool
   /** Each stream occupies a connection until it ends. */
@@ -162,21 +168,22 @@ export class Manager {
     const secure = secureConnector(this.#tls, limits.connectTimeoutMs + HANDSHAKE_MS)
     this.#origin = secure === undefined ? address.origin : address.origin.replace(/^http:/, 'https:')
     this.#ownRequests = new Pool(this.#origin, { ...secureConnector(this.#tls, limits.connectTimeoutMs) })
+    const connector = secure?.connect ?? buildConnector({ timeout: limits.connectTimeoutMs })
     const forwarding = {
       connections: limits.connectionsMax,
       pipelining: 1,
-      connectTimeout: limits.connectTimeoutMs,
       ...secure,
+      connect: countedConnector(connector, { isLasting: false }),
       keepAliveTimeout: 30_000,
       // `ForwardedRequest` enforces one deadline for the whole request, so the HTTP client's coarser timeouts are disabled.
       headersTimeout: 0,
       bodyTimeout: 0,
     }
-    this.#commonPool = new Pool(this.#origin, forwarding)
-    this.#waitablePool = new Pool(this.#origin, forwarding)
+    const pool = (): Pool => new Pool(this.#origin, forwarding)
+    this.#pools = { common: pool(), polling: pool(), watching: pool(), verdict: pool(), other: pool() }
     this.#streams = new Pool(this.#origin, {
-      connectTimeout: limits.connectTimeoutMs,
       ...secure,
+      connect: countedConnector(connector, { isLasting: true }),
       headersTimeout: STREAM_BEGINS_MS,
       bodyTimeout: STREAM_SILENT_MS,
     })
@@ -245,10 +252,21 @@ export class Manager {
     { method, path, body }: HttpRequest,
     headers: string[],
     attempt: HttpAttempt,
-    { isCommonPath }: { readonly isCommonPath: boolean },
+    kind: RequestKind,
   ): void {
-    const pool = isCommonPath ? this.#commonPool : this.#waitablePool
-    pool.dispatch({ method, path, body, headers: this.#withPass(headers), reset: false }, attempt)
+    const pool = this.#pools[kind]
+    const hasRoom = pool.dispatch(
+      { method, path, body, headers: this.#withPass(headers), reset: false },
+      attempt,
+    )
+    if (hasRoom || pool.stats.size <= this.#limits.connectionsMax) return
+    noteLimitReached({
+      name: 'manager_connections',
+      max: this.#limits.connectionsMax,
+      remedy:
+        'Further requests of the same kind wait for a connection. Add a manager, or raise LOAD_BALANCER_CONNECTIONS_MAX.',
+      onlyDelays: true,
+    })
   }
 
   /** Returns `undefined` if the link is not connected. */
@@ -351,8 +369,7 @@ export class Manager {
       this.#bulk.close(),
       this.#single.close(),
       this.#ownRequests.destroy(),
-      this.#commonPool.destroy(),
-      this.#waitablePool.destroy(),
+      ...Object.values(this.#pools).map((pool) => pool.destroy()),
       this.#streams.destroy(),
     ])
   }
@@ -480,7 +497,10 @@ function secureContextOf(tls: ClusterTls): SecureContext | undefined {
 }
 
 /** Uses the current certificate for each new connection. Returns `undefined` without mutual TLS. */
-function secureConnector(tls: ClusterTls, timeout: number): Pool.Options | undefined {
+function secureConnector(
+  tls: ClusterTls,
+  timeout: number,
+): { readonly allowH2: false; readonly connect: buildConnector.connector } | undefined {
   if (tls?.isMutual !== true) return undefined
   return {
     // Managers speak only HTTP/1.1. A pool that may use HTTP/2 would hold its requests until a first connection is open.

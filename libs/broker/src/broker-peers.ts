@@ -1,11 +1,12 @@
 import { type ByteParts, invariant, type Random } from '@sluice/foundation'
 import { RPC, RpcMethod } from '@sluice/contracts'
 import { RUNNING_LEVELS, versionSupports } from '@sluice/metadata'
-import type { NodeId, RaftTransport } from '@sluice/raft'
-import { type RpcIdentity, RpcLink, type RpcLinkOptions } from '@sluice/rpc'
+import type { FramePriority, NodeId, RaftHost, RaftTransport, TransportWindow } from '@sluice/raft'
+import type { RpcIdentity, RpcLink, RpcLinkOptions } from '@sluice/rpc'
 import type { Logger } from 'pino'
 import type { BrokerAddress } from './broker-address.js'
 import type { BrokerConfig } from './config.js'
+import { PeerLink } from './peer-link.js'
 
 interface PeerParts {
   readonly self: number
@@ -19,9 +20,9 @@ interface PeerParts {
   readonly onRefused?: RpcLinkOptions['onRefused']
 }
 
-/** Keeps one connection to each other broker, shared by all Raft groups. */
+/** Keeps a link to each other broker, shared by all Raft groups. */
 export class BrokerPeers implements RaftTransport {
-  readonly #links = new Map<number, { readonly address: BrokerAddress; readonly link: RpcLink }>()
+  readonly #links = new Map<number, { readonly address: BrokerAddress; readonly link: PeerLink }>()
   /** What `update` and `learn` were last told about each peer. */
   readonly #listed = new Map<number, BrokerAddress>()
   readonly #learned = new Map<number, BrokerAddress>()
@@ -31,22 +32,22 @@ export class BrokerPeers implements RaftTransport {
   /** The peers whose latest connection is to a version that `mayReplicateWith` rejects. */
   readonly #outdated = new Set<number>()
   #isClosed = false
-  #onDown: (peer: NodeId) => void = () => undefined
+  #host: Pick<RaftHost, 'peerDown' | 'windowOpened'> | undefined
 
   constructor(parts: PeerParts) {
     this.#parts = parts
   }
 
-  onDown(listener: (peer: NodeId) => void): void {
-    this.#onDown = listener
+  reportTo(host: Pick<RaftHost, 'peerDown' | 'windowOpened'>): void {
+    this.#host = host
   }
 
   get connected(): readonly BrokerAddress[] {
-    return [...this.#links.values()].flatMap(({ address, link }) => (link.connected ? [address] : []))
+    return [...this.#links.values()].flatMap(({ address, link }) => (link.main.connected ? [address] : []))
   }
 
   get disconnected(): readonly BrokerAddress[] {
-    return [...this.#links.values()].flatMap(({ address, link }) => (link.connected ? [] : [address]))
+    return [...this.#links.values()].flatMap(({ address, link }) => (link.main.connected ? [] : [address]))
   }
 
   /** The version of each connected peer. */
@@ -89,26 +90,37 @@ export class BrokerPeers implements RaftTransport {
   }
 
   /** The frame waits for `flush`. */
-  send(peer: NodeId, frame: ByteParts): boolean {
-    return this.#raftLink(peer)?.enqueue(RpcMethod.RAFT, frame) ?? false
+  send(peer: NodeId, frame: ByteParts, priority: FramePriority): boolean {
+    const link = this.#raftLink(peer)
+    if (link === undefined) return false
+    return priority === 'urgent' ? link.sendUrgent(frame) : link.main.enqueue(RpcMethod.RAFT, frame)
+  }
+
+  windowOf(peer: NodeId): TransportWindow | undefined {
+    return this.#links.get(peer)?.link.main.window
   }
 
   /** Needs no `flush`, because snapshots are sent outside the Raft host's rounds. */
   sendSnapshotFrame(peer: NodeId, frame: Uint8Array): boolean {
-    return this.#raftLink(peer)?.send(RpcMethod.RAFT, frame) ?? false
+    return this.#raftLink(peer)?.main.send(RpcMethod.RAFT, frame) ?? false
   }
 
-  sendParts(peer: NodeId, parts: readonly Uint8Array[]): boolean {
-    return this.send(peer, parts)
+  sendParts(peer: NodeId, parts: readonly Uint8Array[], priority: FramePriority): boolean {
+    return this.send(peer, parts, priority)
   }
 
   /** Sends the buffered frames. The Raft host calls it after each round. */
   flush(): void {
-    for (const { link } of this.#links.values()) link.flush()
+    for (const { link } of this.#links.values()) link.main.flush()
   }
 
   link(peer: number): RpcLink | undefined {
-    return this.#links.get(peer)?.link
+    return this.#links.get(peer)?.link.main
+  }
+
+  /** For small requests that decide whether a peer is alive, or measure its clock. */
+  urgentLink(peer: number): RpcLink | undefined {
+    return this.#links.get(peer)?.link.urgent
   }
 
   async close(): Promise<void> {
@@ -117,8 +129,8 @@ export class BrokerPeers implements RaftTransport {
     this.#links.clear()
   }
 
-  #raftLink(peer: NodeId): RpcLink | undefined {
-    return this.#outdated.has(peer) ? undefined : this.link(peer)
+  #raftLink(peer: NodeId): PeerLink | undefined {
+    return this.#outdated.has(peer) ? undefined : this.#links.get(peer)?.link
   }
 
   #connect(address: BrokerAddress): void {
@@ -129,10 +141,10 @@ export class BrokerPeers implements RaftTransport {
     this.#links.set(address.id, { address, link: this.#open(address) })
   }
 
-  #open(address: BrokerAddress): RpcLink {
+  #open(address: BrokerAddress): PeerLink {
     const { identity, random, logger, onRefused, address: own } = this.#parts
     invariant(identity.role === 'broker', 'peer connections use the broker role')
-    return new RpcLink({
+    return new PeerLink({
       host: address.host,
       port: address.port,
       identity,
@@ -153,8 +165,9 @@ export class BrokerPeers implements RaftTransport {
         logger.error({ peer: address.id, err }, 'this broker and a peer do not trust each other'),
       onDown: (error) => {
         logger.debug({ peer: address.id, err: error }, 'connection to a broker is down')
-        this.#onDown(address.id as NodeId)
+        this.#host?.peerDown(address.id as NodeId)
       },
+      onRoom: () => this.#host?.windowOpened(),
     })
   }
 }

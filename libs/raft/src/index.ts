@@ -17,7 +17,7 @@ export { bestSurvivor, lastTermOf, type SurvivorLog, tailOf, type TermStart } fr
 export { type ForcedConfiguration, type ForceResult } from './core/forced.js'
 export { type ConfigurationResult, type ProposeOptions, type ProposeResult } from './core/leader.js'
 export { RaftDecodeError, RaftVersionError } from './host/codec.js'
-export { type FramePriority, type RaftTransport } from './host/outbox.js'
+export { type FramePriority, type RaftTransport, type TransportWindow } from './host/outbox.js'
 export { RaftGroup } from './host/raft-group.js'
 export {
   DEFAULT_TIMINGS,

@@ -5,4 +5,6 @@ export const FRAME_LIMITS = {
   frameBytesMax: 128 * MIB,
   inFlightMax: 65_536,
   writeBufferBytesMax: 512 * MIB,
+  // A pipelined request must not overtake the one that it names in `after`.
+  pacedBytesMin: Infinity,
 } as const

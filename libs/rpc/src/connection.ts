@@ -3,10 +3,13 @@ import { type ByteParts, sharedInterval, systemClock } from '@sluice/foundation'
 import { readDirectly } from './direct-reads.js'
 import { EMPTY, type Frame, FrameKind, FrameParser, frameSizeBytes, packFrames } from './frame.js'
 import type { RpcLimits } from './limits.js'
+import { SendWindow } from './send-window.js'
 import { SilenceError } from './silence.js'
 
 /** How long the peer has to close a connection that this side has ended. */
 const END_GRACE_MS = 1000
+/** A connection is loaded once it passes this much between two checks, and stays so for this many checks. */
+const LOAD = { bytes: 64 * 1024, checks: 30 } as const
 
 /**
  * An established RPC connection. It parses incoming frames, batches the outgoing frames of one event loop turn into one
@@ -24,6 +27,10 @@ export class Connection {
   #lastWatched = this.#lastHeard
   /** True if a frame was queued since the start of the last check. */
   #hasSent = false
+  /** Sent and received since the last check. */
+  #passedBytes = 0
+  #loadedChecks = 0
+  #window: SendWindow | undefined
   readonly #stopWatching: () => void
   #closed = false
 
@@ -35,6 +42,8 @@ export class Connection {
     readonly onFrame: (frame: Frame) => void
     /** Called once, whichever side closed the connection. */
     readonly onClose: (error: Error) => void
+    /** Called with its method when more bytes of an incomplete frame have arrived. */
+    readonly onPartialFrame?: ((method: number) => void) | undefined
   }) {
     this.#limits = parts.limits
     this.#version = parts.version
@@ -43,16 +52,19 @@ export class Connection {
       // An earlier frame in the same chunk may have closed the connection.
       if (this.#closed) return
       if (frame.kind === FrameKind.PING) this.send({ ...frame, kind: FrameKind.PONG })
-      else if (frame.kind !== FrameKind.PONG) parts.onFrame(frame)
+      else if (frame.kind === FrameKind.PONG) this.#window?.confirm(frame.id)
+      else parts.onFrame(frame)
     })
     this.#socket = readDirectly(parts.socket, {
       room: () => parser.room,
       receive: (bytes) => {
         if (this.#closed) return
         this.#lastHeard = systemClock.monotonic()
+        this.#passedBytes += typeof bytes === 'number' ? bytes : bytes.length
         try {
           if (typeof bytes === 'number') parser.advance(bytes)
           else parser.push(bytes)
+          if (parser.partialMethod !== undefined) parts.onPartialFrame?.(parser.partialMethod)
         } catch (error) {
           this.close(error as Error)
         }
@@ -67,6 +79,15 @@ export class Connection {
   /** Bytes that are waiting to be sent. */
   get bufferedBytes(): number {
     return this.#queuedBytes + this.#socket.writableLength
+  }
+
+  get isLoaded(): boolean {
+    return this.#loadedChecks > 0 || this.#passedBytes >= LOAD.bytes
+  }
+
+  /** Call it at most once. The window counts only the bytes that the caller reports to it. */
+  openWindow(onRoom: () => void): SendWindow {
+    return (this.#window = new SendWindow({ sendPing: (id) => this.#ping(id), onRoom }))
   }
 
   /**
@@ -121,6 +142,7 @@ export class Connection {
     this.#flushing = undefined
     if (this.#closed || this.#queue.length === 0) return
     const chunks = packFrames(this.#queue, this.#version, this.#queuedBytes)
+    this.#passedBytes += this.#queuedBytes
     this.#queue = []
     this.#queuedBytes = 0
     if (chunks.length === 1) {
@@ -138,6 +160,8 @@ export class Connection {
     // Traffic in both directions already shows each side that the other is alive.
     const needsPing = !this.#hasSent || this.#lastHeard <= this.#lastWatched
     this.#hasSent = false
+    this.#loadedChecks = this.#passedBytes >= LOAD.bytes ? LOAD.checks : Math.max(this.#loadedChecks - 1, 0)
+    this.#passedBytes = 0
     // If this process was stalled, it could not receive anything, so the silence does not count against the peer.
     if (now - this.#lastWatched > this.#limits.silentMs / 2) this.#lastHeard = now
     this.#lastWatched = now
@@ -145,8 +169,13 @@ export class Connection {
     if (silentMs > this.#limits.silentMs) {
       this.close(new SilenceError(`received nothing from the peer for ${Math.round(silentMs)} ms`))
     } else if (needsPing) {
-      this.send({ kind: FrameKind.PING, method: 0, id: 0, payload: EMPTY })
+      this.#ping(0)
     }
+    this.#window?.repeatPing()
+  }
+
+  #ping(id: number): void {
+    this.send({ kind: FrameKind.PING, method: 0, id, payload: EMPTY })
   }
 }
 

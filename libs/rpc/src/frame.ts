@@ -29,7 +29,7 @@ const KIND_MAX = FrameKind.PONG
 export interface Frame<Payload extends ByteParts = Uint8Array> {
   readonly kind: FrameKind
   readonly method: number
-  /** Matches a response or an abandonment to its request. It is 0 in other frames. */
+  /** Matches a response or an abandonment to its request. A pong echoes its ping's. It is 0 in other frames. */
   readonly id: number
   /** In a received frame, it is a view of memory that is never reused, so it may be kept. */
   readonly payload: Payload
@@ -82,6 +82,8 @@ function copiedBytesOf(frames: readonly Frame<ByteParts>[]): number {
 
 /** Splits a byte stream into frames, regardless of chunk boundaries. It buffers at most one incomplete frame. */
 export class FrameParser {
+  /** The method of the frame that has only partly arrived, once its header has. Only the parser sets it. */
+  partialMethod: number | undefined
   readonly #frameBytesMax: number
   readonly #version: number
   readonly #onFrame: (frame: Frame) => void
@@ -122,13 +124,17 @@ export class FrameParser {
   advance(count: number): void {
     const bytes = this.#partial
     this.#filled += count
-    if (this.#filled < bytes.length) return
+    if (this.#filled < bytes.length) {
+      this.#notePartial()
+      return
+    }
     if (bytes.length === LENGTH_BYTES) {
       this.#keep(bytes, 0)
       return
     }
     this.#partial = EMPTY
     this.#filled = 0
+    this.partialMethod = undefined
     this.#hand(bytes, 0, bytes.length)
   }
 
@@ -139,6 +145,12 @@ export class FrameParser {
     this.#partial = unwrittenBytes(size)
     this.#partial.set(chunk.subarray(at))
     this.#filled = rest
+    this.#notePartial()
+  }
+
+  #notePartial(): void {
+    const bytes = this.#partial
+    if (this.#filled >= LENGTH_BYTES + HEADER_BYTES) this.partialMethod = bytes[6]! | (bytes[7]! << 8)
   }
 
   /** Appends bytes of the chunk to the partly received frame, and returns the new position in the chunk. */

@@ -5,6 +5,8 @@ export interface RpcLimits {
   readonly inFlightMax: number
   /** Maximum bytes waiting to be sent. Beyond it, requests are rejected and one-way messages are dropped. */
   readonly writeBufferBytesMax: number
+  /** Requests of at least this size wait for room in the link's window, and smaller ones overtake them. */
+  readonly pacedBytesMin: number
   readonly connectTimeoutMs: number
   /** A ping is sent after each such interval that had no traffic in one of the directions. */
   readonly pingMs: number
@@ -16,6 +18,7 @@ export const DEFAULT_LIMITS: RpcLimits = {
   frameBytesMax: 16 * 1024 * 1024,
   inFlightMax: 8192,
   writeBufferBytesMax: 64 * 1024 * 1024,
+  pacedBytesMin: 16 * 1024,
   connectTimeoutMs: 2000,
   pingMs: 1000,
   silentMs: 4000,

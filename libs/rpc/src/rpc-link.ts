@@ -25,6 +25,7 @@ import { DEFAULT_LIMITS, type RpcLimits } from './limits.js'
 import { PendingRequests, type SlowWatch } from './pending-requests.js'
 import { commonVersion, mismatchText, OFFER } from './protocol.js'
 import { RpcError, type RpcErrorCode } from './rpc-error.js'
+import type { SendWindow } from './send-window.js'
 import { isSilence, SilenceError } from './silence.js'
 
 export interface RpcLinkOptions {
@@ -43,6 +44,8 @@ export interface RpcLinkOptions {
   readonly onUntrusted?: (error: RpcError) => void
   /** Called when the peer rejects the connection. The link keeps reconnecting. */
   readonly onRefused?: (rejection: { readonly code: string; readonly message: string }) => void
+  /** Makes `enqueue` count towards the `window`, and is called when that may have room again. */
+  readonly onRoom?: () => void
   readonly limits?: Partial<RpcLimits>
 }
 
@@ -72,7 +75,8 @@ export class RpcLink {
     this.#connection?.send({ kind: FrameKind.MESSAGE, method: ABANDON_METHOD, id, payload: EMPTY }),
   )
   #connection: Connection | undefined
-  /** Requests that are waiting for the current connection attempt, in submission order. */
+  #window: SendWindow | undefined
+  /** Requests that are waiting for the current connection attempt or for room in the window, in submission order. */
   #unsent: Frame<ByteParts>[] = []
   #unsentBytes = 0
   #retries = 0
@@ -101,6 +105,16 @@ export class RpcLink {
     return this.#isSilent
   }
 
+  /** Absent while the link is not connected, or has needed none. */
+  get window(): Readonly<Pick<SendWindow, 'roomBytes' | 'isBusy'>> | undefined {
+    return this.#window
+  }
+
+  /** True if the link has recently passed enough bytes, in either direction, to delay a frame on a slow network. */
+  get isLoaded(): boolean {
+    return this.#connection?.isLoaded === true
+  }
+
   /**
    * Sends a request, and returns its response. If the link is not connected, the request waits for the current
    * connection attempt, or starts one immediately. That wait counts towards `timeoutMs`. After a timeout or an
@@ -112,11 +126,12 @@ export class RpcLink {
     payload: ByteParts,
     { timeoutMs, signal, watch, canWait }: RequestOptions,
   ): Promise<Uint8Array> {
-    const rejection = this.#rejection(sizeOfParts(payload), signal, canWait)
+    const sizeBytes = sizeOfParts(payload)
+    const rejection = this.#rejection(sizeBytes, signal, canWait)
     if (rejection !== undefined) return Promise.reject(rejection)
     const { id, response } = this.#pending.add(timeoutMs, { sent: this.#connection !== undefined, watch })
     try {
-      this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload })
+      this.#dispatch({ kind: FrameKind.REQUEST, method, id, payload }, sizeBytes)
     } catch (error) {
       this.#pending.reject(id, toError(error))
     }
@@ -125,12 +140,18 @@ export class RpcLink {
 
   /** Sends a one-way message. Returns false if it was dropped: not connected, too large, or the buffer is full. */
   send(method: number, payload: ByteParts): boolean {
-    return this.#connectionFor(payload)?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
+    if (sizeOfParts(payload) > payloadBytesMax(this.#limits.frameBytesMax)) return false
+    return this.#connection?.send({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
   }
 
   /** Like `send`, but the caller must call `flush`. That saves scheduling a write, and cancelling it again. */
   enqueue(method: number, payload: ByteParts): boolean {
-    return this.#connectionFor(payload)?.enqueue({ kind: FrameKind.MESSAGE, method, id: 0, payload }) ?? false
+    const connection = this.#connection
+    const sizeBytes = sizeOfParts(payload)
+    if (connection === undefined || sizeBytes > payloadBytesMax(this.#limits.frameBytesMax)) return false
+    if (!connection.enqueue({ kind: FrameKind.MESSAGE, method, id: 0, payload })) return false
+    this.#window?.sent(sizeBytes)
+    return true
   }
 
   /** Sends the queued frames now, instead of at the end of the event loop turn. */
@@ -149,10 +170,6 @@ export class RpcLink {
     this.#pending.rejectAll(closedError)
     this.#connection?.end(closedError('unknown'))
     return Promise.resolve()
-  }
-
-  #connectionFor(message: ByteParts): Connection | undefined {
-    return sizeOfParts(message) > payloadBytesMax(this.#limits.frameBytesMax) ? undefined : this.#connection
   }
 
   async #untilAborted(id: number, response: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
@@ -183,20 +200,42 @@ export class RpcLink {
     return undefined
   }
 
-  #dispatch(frame: Frame<ByteParts>): void {
+  #dispatch(frame: Frame<ByteParts>, payloadBytes: number): void {
     const connection = this.#connection
-    if (connection === undefined) {
-      const size = frameSizeBytes(frame.payload)
-      if (this.#unsentBytes + size > this.#limits.writeBufferBytesMax) {
-        this.#overloaded(frame.id, this.#unsentBytes)
-        return
-      }
-      this.#unsent.push(frame)
-      this.#unsentBytes += size
-      if (this.#attempt === undefined) this.#connect()
-    } else if (!connection.send(frame)) {
-      this.#overloaded(frame.id, connection.bufferedBytes)
+    if (connection !== undefined && payloadBytes < this.#limits.pacedBytesMin) {
+      if (!connection.send(frame)) this.#overloaded(frame.id, connection.bufferedBytes)
+      return
     }
+    const size = frameSizeBytes(frame.payload)
+    const waitingBytes = this.#unsentBytes + (connection?.bufferedBytes ?? 0)
+    if (waitingBytes + size > this.#limits.writeBufferBytesMax) {
+      this.#overloaded(frame.id, waitingBytes)
+      return
+    }
+    this.#unsent.push(frame)
+    this.#unsentBytes += size
+    if (connection !== undefined) this.#sendPaced(connection)
+    else if (this.#attempt === undefined) this.#connect()
+  }
+
+  /** Skips the requests that were abandoned while they waited. */
+  #sendPaced(connection: Connection): void {
+    const window = this.#window ?? this.#openWindow(connection)
+    while (this.#unsent.length > 0 && window.roomBytes > 0) {
+      const frame = this.#unsent.shift()!
+      const size = frameSizeBytes(frame.payload)
+      this.#unsentBytes -= size
+      if (!this.#pending.markSent(frame.id)) continue
+      if (connection.send(frame)) window.sent(size)
+      else this.#overloaded(frame.id, connection.bufferedBytes)
+    }
+  }
+
+  #openWindow(connection: Connection): SendWindow {
+    return (this.#window = connection.openWindow(() => {
+      this.#sendPaced(connection)
+      this.#options.onRoom?.()
+    }))
   }
 
   #overloaded(id: number, bytes: number): void {
@@ -336,8 +375,10 @@ export class RpcLink {
       onFrame: (frame) => this.#take(frame),
       onClose: (error) => this.#down(error),
     })
+    if (this.#options.onRoom !== undefined) this.#openWindow(this.#connection)
     this.#options.onUp?.(peer)
-    for (const frame of this.#takeUnsent()) if (this.#pending.markSent(frame.id)) this.#dispatch(frame)
+    for (const frame of this.#takeUnsent())
+      if (this.#pending.markSent(frame.id)) this.#dispatch(frame, sizeOfParts(frame.payload))
   }
 
   #take(frame: Frame): void {
@@ -361,6 +402,8 @@ export class RpcLink {
 
   #down(error: Error): void {
     this.#connection = undefined
+    this.#window = undefined
+    this.#takeUnsent()
     this.#isSilent = isSilence(error)
     const lost = this.#failure('CONNECTION_LOST', error.message, error)
     this.#pending.rejectAll(() => lost)

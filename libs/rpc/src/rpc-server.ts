@@ -32,6 +32,8 @@ export interface RpcHandlers {
   ): ByteParts | Promise<ByteParts>
   /** Handles a one-way message. An exception closes the connection. */
   message(method: number, payload: Uint8Array, peer: RpcPeer, connection: RpcConnection): void
+  /** Called when more bytes of an incomplete request or message have arrived. */
+  receiving?(method: number, peer: RpcPeer): void
 }
 
 export interface RpcServerOptions {
@@ -251,6 +253,7 @@ export class RpcServer {
         if (frame.method === ABANDON_METHOD) responder.abandon(frame.id)
         else this.#options.handlers.message(frame.method, frame.payload, peer, state)
       },
+      onPartialFrame: (method) => this.#options.handlers.receiving?.(method, peer),
       onClose: (error) => {
         this.#connections.delete(connection)
         state.close()

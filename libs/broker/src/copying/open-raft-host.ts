@@ -64,7 +64,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
     onSnapshotFailed: (groupId, peer, err) =>
       logger.warn({ err, groupId, peer }, 'could not create a snapshot; retrying'),
   })
-  peers.onDown((peer) => host.peerDown(peer))
+  peers.reportTo(host)
   const arrivals = new SnapshotArrivals({
     brokerId,
     replica: (groupId) => partitions.replicas.get(groupId),

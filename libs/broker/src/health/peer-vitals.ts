@@ -15,12 +15,12 @@ export interface VitalsSample {
 
 /** Polls the other brokers for their vitals, with at most one request in flight to each. */
 export class PeerVitals {
-  readonly #peers: Pick<BrokerPeers, 'link'>
+  readonly #peers: Pick<BrokerPeers, 'urgentLink'>
   readonly #clock: Clock
   readonly #samples = new Map<number, VitalsSample>()
   readonly #inFlight = new Map<number, Promise<void>>()
 
-  constructor(parts: { readonly peers: Pick<BrokerPeers, 'link'>; readonly clock: Clock }) {
+  constructor(parts: { readonly peers: Pick<BrokerPeers, 'urgentLink'>; readonly clock: Clock }) {
     this.#peers = parts.peers
     this.#clock = parts.clock
   }
@@ -50,7 +50,7 @@ export class PeerVitals {
   }
 
   async #request(brokerId: number): Promise<Vitals | undefined> {
-    const link = this.#peers.link(brokerId)
+    const link = this.#peers.urgentLink(brokerId)
     if (link === undefined) return undefined
     try {
       return await callRpc(link, RPC.VITALS, undefined, { timeoutMs: TIMEOUT_MS })

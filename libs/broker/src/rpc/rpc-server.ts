@@ -59,6 +59,7 @@ export function createRpcServer(parts: RpcParts): RpcServer {
     handlers: {
       request: (method, payload, peer, caller) => endpoint.respond(method, payload, peer, caller),
       message: (method, payload, peer) => endpoint.receive(method, payload, peer),
+      receiving: (method, peer) => endpoint.receiving(method, peer),
     },
     abandonedError: abandonedError(),
     admit: (peer) => endpoint.admit(peer),
@@ -157,6 +158,11 @@ class RpcEndpoint {
       if (!(err instanceof RaftDecodeError)) throw err
       this.#parts.logger.warn({ err, peer: peer.nodeId }, 'could not decode a Raft frame from another broker')
     }
+  }
+
+  receiving(method: number, peer: RpcPeer): void {
+    const from = method === RpcMethod.RAFT && peer.role === 'broker' ? brokerIdOf(peer.nodeId) : undefined
+    if (from !== undefined) this.#parts.membership.member?.host.receiving(from as NodeId)
   }
 
   /** Rejects an outdated process, and a broker that a forced recovery has fenced, so that its stale data cannot return. */

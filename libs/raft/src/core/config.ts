@@ -25,6 +25,8 @@ export interface CoreConfig {
   readonly appliesInBulk?: boolean
   /** See `RaftHostOptions.isReluctant`. */
   readonly isReluctant?: (() => boolean) | undefined
+  /** Returns true while a frame from the peer is arriving, behind which its messages may be waiting. */
+  readonly isReceivingFrom?: ((peer: NodeId) => boolean) | undefined
   /** Must be in [log.compactedIndex, log.lastIndex]. */
   readonly applied: LogIndex
 }

@@ -148,7 +148,8 @@ export class RaftCore {
     return this.#state.log.durableIndex
   }
 
-  tick(): void {
+  /** @param missedTicks passed while this process was not running. They only make a leader's heartbeat due. */
+  tick(missedTicks = 0): void {
     const state = this.#state
     if (this.isQuiesced) return
     this.#applying.stopDeferring()
@@ -159,7 +160,7 @@ export class RaftCore {
       return
     }
     if (this.#leader !== undefined) {
-      if (this.#leader.tick() === 'quorum-lost') this.#follow(state.term, 0)
+      if (this.#leader.tick(missedTicks) === 'quorum-lost') this.#follow(state.term, 0)
       return
     }
     // Votes and requests for votes wait for the disk. A new election would only add a write, and discard those votes.

@@ -115,7 +115,7 @@ export class Leader {
   }
 
   /** Returns `quorum-lost` if no majority responded within an election timeout. */
-  tick(): 'leads' | 'quorum-lost' {
+  tick(missedTicks: number): 'leads' | 'quorum-lost' {
     const { limits } = this.#state
     if (this.#replication.tickHold()) this.replicate()
     if (this.#transferee !== undefined && ++this.#transferElapsed >= limits.electionTicks)
@@ -126,7 +126,8 @@ export class Leader {
     }
     this.#promoteLearner()
     if (this.#quiesces()) return 'leads'
-    if (++this.#heartbeatElapsed >= limits.heartbeatTicks) {
+    this.#heartbeatElapsed += 1 + missedTicks
+    if (this.#heartbeatElapsed >= limits.heartbeatTicks) {
       this.#heartbeatElapsed = 0
       for (const peer of this.#replication.peers) {
         this.#sendHeartbeat(peer)

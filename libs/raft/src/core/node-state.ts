@@ -11,6 +11,8 @@ const RELUCTANT_TIMEOUTS = 3
 const CANDIDATE_TIMEOUTS_MAX = 32
 /** A voter may have to finish one write before it can start that of its vote, and its disk may be slower. */
 const VOTER_WRITES = 3
+/** A peer's arriving bytes replace its messages for at most this many election timeouts: they may be for other groups. */
+const RECEIVING_TIMEOUTS_MAX = 8
 
 /** The state that a node has in every role. */
 export class NodeState {
@@ -32,6 +34,7 @@ export class NodeState {
 
   readonly #random: Random
   readonly #isReluctant: (() => boolean) | undefined
+  readonly #isReceivingFrom: ((peer: NodeId) => boolean) | undefined
   #role: Role
   #term: Term
   #vote: NodeId | 0
@@ -67,6 +70,7 @@ export class NodeState {
     this.log = new RaftLog(config.log, this.membership)
     this.#random = config.random
     this.#isReluctant = config.isReluctant
+    this.#isReceivingFrom = config.isReceivingFrom
     this.#role = this.#passiveRole
     this.#term = config.hardState.term
     this.#vote = config.hardState.vote
@@ -118,7 +122,7 @@ export class NodeState {
 
   get electionDue(): boolean {
     const overdueTicks = this.electionElapsed - this.#electionTimeout
-    if (overdueTicks < 0 || !this.mayLead) return false
+    if (overdueTicks < 0 || !this.mayLead || this.awaits(this.#leader, this.electionElapsed)) return false
     return !this.isReluctant || overdueTicks >= RELUCTANT_TIMEOUTS * this.limits.electionTicks
   }
 
@@ -141,7 +145,14 @@ export class NodeState {
    */
   get hearsLeader(): boolean {
     if (this.#role === Role.LEADER) return true
-    return this.#leader !== 0 && this.electionElapsed < this.limits.electionTicks
+    if (this.#leader === 0) return false
+    return this.electionElapsed < this.limits.electionTicks || this.awaits(this.#leader, this.electionElapsed)
+  }
+
+  /** Returns true if a peer that has been silent in this group for so long may have a message on its way. */
+  awaits(peer: NodeId | 0, silentTicks: number): boolean {
+    if (peer === 0 || silentTicks >= RECEIVING_TIMEOUTS_MAX * this.limits.electionTicks) return false
+    return this.#isReceivingFrom?.(peer) === true
   }
 
   /** A node that is not a voter becomes a learner. */

@@ -40,6 +40,8 @@ export class Progress implements PeerProgress {
   /** Always greater than `match`. */
   next: LogIndex
   recentActive = false
+  /** The length of the quorum checks in a row in which the peer has not responded. */
+  silentTicks = 0
   commitSent: LogIndex = 0
   /** The last read round that the peer has acknowledged. */
   readRound = 0

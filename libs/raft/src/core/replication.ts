@@ -89,15 +89,18 @@ export class Replication {
   }
 
   /**
-   * Returns true if the leader has heard from a quorum, counting itself, since the last call. Resets each peer's
-   * activity flag.
+   * Returns true if the leader has heard from a quorum, counting itself, since the last call, or is still receiving
+   * from it. Resets each peer's activity flag.
    */
   takeQuorumActive(): boolean {
-    const { id, membership } = this.#state
-    const active = isQuorum(
-      membership.configuration,
-      (voter) => voter === id || this.progress(voter)!.recentActive,
-    )
+    const { id, membership, limits } = this.#state
+    for (const peer of this.#peers)
+      peer.silentTicks = peer.recentActive ? 0 : peer.silentTicks + limits.electionTicks
+    const active = isQuorum(membership.configuration, (voter) => {
+      if (voter === id) return true
+      const { recentActive, silentTicks } = this.progress(voter)!
+      return recentActive || this.#state.awaits(voter, silentTicks)
+    })
     for (const peer of this.#peers) peer.recentActive = false
     return active
   }

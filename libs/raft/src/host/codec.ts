@@ -73,6 +73,11 @@ export function messageSizeBytes(routed: RoutedMessage): number {
   return copiedBytesOf(routed, Number.POSITIVE_INFINITY)
 }
 
+/** Returns the encoded size of an append whose entries have `dataBytes` in total. */
+export function appendSizeBytes({ count }: RaftMessage, dataBytes: number): number {
+  return MESSAGE_BYTES + count * ENTRY_BYTES + dataBytes
+}
+
 function copiedBytesOf({ entries }: RoutedMessage, sharedBytesMin: number): number {
   let size = MESSAGE_BYTES
   for (let i = 0; i < entries.length; i++) {

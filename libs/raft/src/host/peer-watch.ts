@@ -2,6 +2,8 @@ import type { NodeId } from '../core/types.js'
 
 interface PeerState {
   silentTicks: number
+  /** For how many more ticks a frame counts as arriving. */
+  receivingTicks: number
   isDown: boolean
 }
 
@@ -9,15 +11,18 @@ interface PeerState {
 export class PeerWatch {
   readonly #peers = new Map<NodeId, PeerState>()
   readonly #silentTicksMax: number
+  readonly #receivingTicks: number
   readonly #onDown: (peer: NodeId) => void
   readonly #onUp: (peer: NodeId) => void
 
   constructor(parts: {
     readonly silentTicksMax: number
+    readonly receivingTicks: number
     readonly onDown: (peer: NodeId) => void
     readonly onUp: (peer: NodeId) => void
   }) {
     this.#silentTicksMax = parts.silentTicksMax
+    this.#receivingTicks = parts.receivingTicks
     this.#onDown = parts.onDown
     this.#onUp = parts.onUp
   }
@@ -39,7 +44,7 @@ export class PeerWatch {
   /** @param skippedTicks see `heard` */
   add(peers: Iterable<NodeId>, skippedTicks = 0): void {
     for (const peer of peers)
-      if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0 - skippedTicks, isDown: false })
+      if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0 - skippedTicks, receivingTicks: 0, isDown: false })
   }
 
   retain(peers: ReadonlySet<NodeId>): void {
@@ -67,6 +72,19 @@ export class PeerWatch {
     return true
   }
 
+  /** Part of a frame keeps a peer up, but does not bring it back: the frame may be from a process that has exited. */
+  receiving(from: NodeId, skippedTicks = 0): void {
+    const peer = this.#peers.get(from)
+    if (peer === undefined || peer.isDown) return
+    peer.silentTicks = 0 - skippedTicks
+    peer.receivingTicks = this.#receivingTicks
+  }
+
+  isReceivingFrom(id: NodeId): boolean {
+    const peer = this.#peers.get(id)
+    return peer?.isDown === false && peer.receivingTicks > 0
+  }
+
   lost(id: NodeId): void {
     const peer = this.#peers.get(id)
     if (peer === undefined || peer.isDown) return
@@ -75,6 +93,9 @@ export class PeerWatch {
   }
 
   tick(): void {
-    for (const [id, peer] of this.#peers) if (++peer.silentTicks >= this.#silentTicksMax) this.lost(id)
+    for (const [id, peer] of this.#peers) {
+      if (peer.receivingTicks > 0) peer.receivingTicks--
+      if (++peer.silentTicks >= this.#silentTicksMax) this.lost(id)
+    }
   }
 }

@@ -30,6 +30,8 @@ import { WaitingWrites } from './waiting-writes.js'
 
 export interface GroupHost {
   markDirty(group: RaftGroup): void
+  /** Schedules a flush of the outbox. */
+  sentLater(): void
   sendSnapshot(group: RaftGroup, peer: NodeId): void
   /** Called when the group's membership may have changed. */
   membersChanged(group: RaftGroup): void
@@ -319,15 +321,15 @@ export class RaftGroup {
   // The methods below are internal: only the host and the group's own components call them.
 
   sentLater(): void {
-    this.#host.markDirty(this)
+    this.#host.sentLater()
   }
 
   failed(error: Error): void {
     this.#host.fatal(error)
   }
 
-  tick(): void {
-    this.#completed().tick()
+  tick(missedTicks: number): void {
+    this.#completed().tick(missedTicks)
     if (this.#core.hasOutput()) this.#host.markDirty(this)
   }
 

@@ -52,6 +52,7 @@ export class RaftHost implements GroupHost {
   readonly #unknownPeers = new Set<NodeId>()
   /** The latest epoch seen from each peer. */
   readonly #epochs = new Map<NodeId, number>()
+  readonly #isReceivingFrom = (peer: NodeId): boolean => this.#watch.isReceivingFrom(peer)
   #dirty = new Set<RaftGroup>()
   /** Set when a group closes or changes its membership. */
   #peersMayLeave = false
@@ -78,6 +79,8 @@ export class RaftHost implements GroupHost {
     const send: RaftTransport['send'] = (peer, frame, priority) =>
       !this.#isStalled && options.transport.send(peer, frame, priority)
     const transport: RaftTransport = { send }
+    if (options.transport.windowOf !== undefined)
+      transport.windowOf = options.transport.windowOf.bind(options.transport)
     if (options.transport.sendParts !== undefined)
       transport.sendParts = (peer, parts, priority) =>
         this.#isStalled ? false : options.transport.sendParts!(peer, parts, priority)
@@ -96,6 +99,7 @@ export class RaftHost implements GroupHost {
     this.#offers = new SnapshotOffers(options, (group, peer) => this.snapshotEnded(group, peer))
     this.#watch = new PeerWatch({
       silentTicksMax: this.#timings.electionTicks,
+      receivingTicks: this.#timings.heartbeatTicks,
       onDown: (peer) => this.#onPeerDown(peer),
       onUp: (peer) => this.#waker.peerUp(peer),
     })
@@ -106,7 +110,7 @@ export class RaftHost implements GroupHost {
     this.#ticker = new Ticker({
       ...this.#timings,
       scheduler: this.#scheduler,
-      tick: (skippedTicks) => this.#tick(skippedTicks),
+      tick: (skippedTicks, missedTicks) => this.#tick(skippedTicks, missedTicks),
     })
     const verdict = this.#rollbacks?.checkOwnMark()
     if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
@@ -173,6 +177,7 @@ export class RaftHost implements GroupHost {
       hardState: log.hardState,
       applied: settings.applied,
       isReluctant: this.#options.isReluctant,
+      isReceivingFrom: this.#isReceivingFrom,
       ...(settings.isRecovering === undefined ? {} : { isRecovering: settings.isRecovering }),
       ...(settings.defersCommits === undefined ? {} : { defersCommits: settings.defersCommits }),
       appliesInBulk: settings.appliesInBulk ?? false,
@@ -236,8 +241,22 @@ export class RaftHost implements GroupHost {
     }
   }
 
+  /**
+   * Reports that part of a frame has arrived. The peer is alive, and its heartbeats may be waiting behind that frame, so
+   * its groups postpone elections.
+   */
+  receiving(from: NodeId): void {
+    this.#watch.receiving(from, this.#ticker?.skippedTicks)
+  }
+
+  /** Reports that a window of the transport may have room again. */
+  windowOpened(): void {
+    if (this.#outbox.mayDequeue) this.#schedule()
+  }
+
   /** Reports that the connection to a peer broke, so in-flight Raft messages may be lost. */
   peerDown(peer: NodeId): void {
+    this.#outbox.peerDown(peer)
     if (!this.#stopped) this.#watch.lost(peer)
   }
 
@@ -275,16 +294,19 @@ export class RaftHost implements GroupHost {
 
   /** Advances the timers of all groups that are not quiesced by one tick. Called every `tickMs` after `start`. */
   tick(): void {
-    this.#tick(0)
+    this.#tick(0, 0)
   }
 
-  /** @param skippedTicks how many ticks passed before this one while every group was quiesced */
-  #tick(skippedTicks: number): void {
+  /**
+   * @param skippedTicks how many ticks passed before this one while every group was quiesced
+   * @param missedTicks how many passed while this process was not running. They count only towards its own heartbeats.
+   */
+  #tick(skippedTicks: number, missedTicks: number): void {
     if (this.#stopped) return
     try {
       this.#waker.reportDown(this.#watch.downPeers())
       for (const group of this.#awake) {
-        group.tick()
+        group.tick(missedTicks)
         if (group.isQuiesced) this.#awake.delete(group)
       }
       this.#forgetPeers()
@@ -294,8 +316,9 @@ export class RaftHost implements GroupHost {
       }
       this.#waker.tick()
       this.#offers.tick()
+      this.windowOpened()
       if (!this.#isStalled) for (let i = 0; i <= skippedTicks; i++) this.#options.snapshots?.tick()
-      this.#ticksToBeat += 1 + skippedTicks
+      this.#ticksToBeat += 1 + skippedTicks + missedTicks
       if (this.#ticksToBeat < this.#timings.heartbeatTicks && this.#ticker?.isSlow !== true) return
       this.#ticksToBeat = 0
       if (this.#isIdle) this.#ticker?.slowDown()
@@ -315,6 +338,10 @@ export class RaftHost implements GroupHost {
     this.#dirty.add(group)
     this.#awake.add(group)
     this.#ticker?.speedUp()
+    this.#schedule()
+  }
+
+  sentLater(): void {
     this.#schedule()
   }
 

@@ -4,7 +4,7 @@ interface TickerParts {
   readonly scheduler: TurnScheduler
   readonly tickMs: number
   readonly heartbeatTicks: number
-  readonly tick: (skippedTicks: number) => void
+  readonly tick: (skippedTicks: number, missedTicks: number) => void
 }
 
 /** A host's timer. While the host is idle, it fires only for heartbeats, and counts the ticks that it has skipped. */
@@ -49,17 +49,24 @@ export class Ticker {
   #fireEvery(ticks: number): void {
     const cancelPrevious = this.#cancel
     this.#isSlow = ticks > 1
-    this.#cancel = this.#parts.scheduler.every(ticks * this.#parts.tickMs, () => this.#fire())
+    this.#cancel = this.#parts.scheduler.every(ticks * this.#parts.tickMs, (lateMs) => this.#fire(lateMs))
     cancelPrevious?.()
   }
 
-  #fire(): void {
+  /** After a stall, the tick waits until the frames that arrived meanwhile have been read. */
+  #fire(lateMs = 0): void {
+    const missedTicks = Math.floor(lateMs / this.#parts.tickMs)
+    if (missedTicks === 0) this.#tick(0)
+    else this.#parts.scheduler.soon(() => this.#tick(missedTicks))
+  }
+
+  #tick(missedTicks: number): void {
     const { scheduler, heartbeatTicks, tick } = this.#parts
     const ticks = this.#tickedAt === undefined ? 1 : Math.round(this.#elapsedTicks())
     // A shared timer can run the new interval together with the one that it replaces.
     if (ticks === 0) return
     this.#tickedAt = this.#isSlow ? scheduler.monotonic?.() : undefined
-    tick(Math.min(ticks - 1, heartbeatTicks))
+    tick(Math.min(ticks - 1, heartbeatTicks), missedTicks)
   }
 
   #elapsedTicks(): number {

@@ -4,8 +4,8 @@ import { systemClock } from '@sluice/foundation'
 export interface TurnScheduler {
   /** Runs the callback once, asynchronously and as soon as possible. */
   soon(run: () => void): void
-  /** Runs the callback periodically, and returns a function that cancels it. */
-  every(intervalMs: number, run: () => void): () => void
+  /** Runs the callback periodically, with its delay if that is known, and returns a function that cancels it. */
+  every(intervalMs: number, run: (lateMs?: number) => void): () => void
   /** The time in milliseconds. With it, a host whose groups are all quiesced wakes only to send heartbeats. */
   monotonic?(): number
 }
@@ -14,7 +14,12 @@ export interface TurnScheduler {
 export const eventLoop: TurnScheduler = {
   soon: (run) => void systemClock.setImmediate(run),
   every: (intervalMs, run) => {
-    const timer = systemClock.setInterval(run, intervalMs)
+    let ranAt = systemClock.monotonic()
+    const timer = systemClock.setInterval(() => {
+      const dueAt = ranAt + intervalMs
+      ranAt = systemClock.monotonic()
+      run(Math.max(ranAt - dueAt, 0))
+    }, intervalMs)
     return () => systemClock.clearInterval(timer)
   },
 }

@@ -5,7 +5,7 @@ const FOLDER = new URL('../../docs/internals/adr/', import.meta.url)
 
 /** The numbers of each subject's ADRs. Every ADR belongs to exactly one subject. */
 const SUBJECTS = {
-  'Raft and replication': [1, 5, 6, 9, 13, 47, 49],
+  'Raft and replication': [1, 5, 6, 9, 13, 47, 49, 96],
   'Cluster and metadata': [4, 11, 16, 20, 34, 39, 51, 85, 92],
   'Processes and connections': [2, 18, 22, 27, 67, 94, 95],
   'Publishing and deduplication': [10, 12, 17, 38],

@@ -76,8 +76,7 @@ export class SendWindow {
     this.isBusy = this.#pings.length > 0
     const isDraining = this.isBusy && now - this.#busySince >= DRAIN_MS
     this.roomBytes = isDraining ? 0 : this.#sizeBytes - this.#sentBytes + this.#confirmedBytes
-    if (!this.isBusy && ping.inFlightBytes > 0 && now - this.#measuredAt >= MEASURE_MS)
-      this.#measure()
+    if (!this.isBusy && ping.inFlightBytes > 0 && now - this.#measuredAt >= MEASURE_MS) this.#measure()
     this.#onRoom()
   }
 

@@ -47,6 +47,7 @@ async function serve(
     handlers: {
       request: handlers.request ?? ((_, payload) => payload),
       message: handlers.message ?? (() => undefined),
+      ...(handlers.receiving && { receiving: handlers.receiving }),
     },
     encodeError: (error) => ({ code: 'TEST', message: (error as Error).message, outcome: 'no' }),
     ...(options.limits === undefined ? {} : { limits: options.limits }),
@@ -95,6 +96,38 @@ async function closedPort(): Promise<number> {
   await new Promise((resolve) => server.close(resolve))
   return port
 }
+
+describe('large frames', () => {
+  const large = new Uint8Array(1024 * 1024)
+
+  test('a small request overtakes the large ones beyond the window, and an abandoned one is never sent', async () => {
+    const methods: number[] = []
+    const { port } = await serve({
+      request: (method) => {
+        methods.push(method)
+        return bytes('')
+      },
+    })
+    const client = link(port)
+    await client.request(0, bytes('connect'), TIME)
+    const abandoned = new AbortController()
+    const requests = [1, 2, 3, 4, 5].map((method) =>
+      rejectionOf(
+        client.request(method, large, { ...TIME, signal: method === 4 ? abandoned.signal : undefined }),
+      ),
+    )
+    abandoned.abort()
+    await Promise.all([...requests, client.request(9, bytes('small'), TIME)])
+    expect(methods).toEqual([0, 1, 2, 9, 3, 5])
+  })
+
+  test('a server reports the method of a frame that has only partly arrived', async () => {
+    const methods = new Set<number>()
+    const { port } = await serve({ receiving: (method) => void methods.add(method) })
+    await link(port).request(7, large, TIME)
+    expect([...methods]).toEqual([7])
+  })
+})
 
 describe('requests', () => {
   test('concurrent requests each receive their own response, in any order', async () => {

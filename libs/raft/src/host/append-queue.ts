@@ -30,10 +30,10 @@ export class AppendQueue {
   /** The bytes of appends that have left the queue, and whose entries are being read from disk. */
   readingBytes = 0
   readonly #appends = new Map<AppendSource, QueuedAppend[]>()
-  readonly #classes = Array.from(
-    { length: CLASS_COUNT },
-    (): SizeClass => ({ sources: new Set(), servedBytes: 0 }),
-  )
+  readonly #classes = Array.from({ length: CLASS_COUNT }, (): SizeClass => ({
+    sources: new Set(),
+    servedBytes: 0,
+  }))
   /** The `servedBytes` of the last class before it was served. An idle class resumes from here. */
   #servedBytes = 0
 
@@ -46,7 +46,8 @@ export class AppendQueue {
     const appends = this.#appends.getOrInsertComputed(source, () => [])
     const before = appends[0] && this.#classOf(appends[0])
     const { term, index } = append.message
-    appends.length = appends.findLastIndex(({ message }) => message.term === term && message.index < index) + 1
+    appends.length =
+      appends.findLastIndex(({ message }) => message.term === term && message.index < index) + 1
     appends.push(append)
     if (before === this.#classOf(appends[0]!)) return
     before?.sources.delete(source)

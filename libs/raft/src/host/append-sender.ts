@@ -120,7 +120,9 @@ export class AppendSender implements AppendSource {
       const { index, count } = message
       if (!this.#mayStillSend(message)) return
       const entries =
-        count === 0 ? NO_ENTRIES : await this.#owner.log.read(index + 1, index + count, Number.MAX_SAFE_INTEGER)
+        count === 0
+          ? NO_ENTRIES
+          : await this.#owner.log.read(index + 1, index + count, Number.MAX_SAFE_INTEGER)
       if (this.#mayStillSend(message) && entries.length === count) this.#add(message, entries)
     } catch (error) {
       if (this.#mayStillSend(message)) this.#owner.failed(toError(error))

@@ -184,7 +184,14 @@ export class Outbox {
     for (const waiting of this.#waiting) if (waiting.peer === peer) return waiting
     const window = this.#transport.windowOf?.(peer)
     const roomBytes = Math.min(window?.roomBytes ?? Infinity, TURN_BYTES_MAX)
-    const waiting = { peer, urgent: [], normal: [], normalBytes: 0, roomBytes, isBusy: window?.isBusy === true }
+    const waiting = {
+      peer,
+      urgent: [],
+      normal: [],
+      normalBytes: 0,
+      roomBytes,
+      isBusy: window?.isBusy === true,
+    }
     this.#waiting.push(waiting)
     return waiting
   }

@@ -44,7 +44,8 @@ export class PeerWatch {
   /** @param skippedTicks see `heard` */
   add(peers: Iterable<NodeId>, skippedTicks = 0): void {
     for (const peer of peers)
-      if (!this.#peers.has(peer)) this.#peers.set(peer, { silentTicks: 0 - skippedTicks, receivingTicks: 0, isDown: false })
+      if (!this.#peers.has(peer))
+        this.#peers.set(peer, { silentTicks: 0 - skippedTicks, receivingTicks: 0, isDown: false })
   }
 
   retain(peers: ReadonlySet<NodeId>): void {

@@ -18,6 +18,7 @@ export const TICK_MS = 10
 export const ELECTION_TICKS = 10
 /** A leader whose disk stalls for longer than this many milliseconds loses its leadership. */
 const DISK_STALL_MS = 250
+const WINDOW_BYTES_MIN = 500
 
 interface Waiting {
   readonly run: (host: RaftHost) => void
@@ -349,6 +350,9 @@ export class SimNode {
   #newHost(): RaftHost {
     const { conditions, failed } = this.#around
     const { heartbeatTicks, quiesceTicks, limits, snapshots } = conditions
+    /** Each link passes this much per tick, so that appends also queue, and overtake each other as urgent frames. */
+    const windowBytes = WINDOW_BYTES_MIN + limits.inflightBytesMax
+    const sentBytes = new Map<NodeId, number>()
     const host: RaftHost = new RaftHost({
       nodeId: this.id,
       epoch: this.identity.epoch,
@@ -361,7 +365,16 @@ export class SimNode {
       },
       onRecovered: (group) => this.#recovered(group),
       store: this.store,
-      transport: { send: (peer, frame) => this.#send(host, peer, frame) },
+      transport: {
+        send: (peer, frame, priority) => {
+          if (priority === 'normal') sentBytes.set(peer, (sentBytes.get(peer) ?? 0) + frame.length)
+          return this.#send(host, peer, frame)
+        },
+        windowOf: (peer) => {
+          const bytes = sentBytes.get(peer) ?? 0
+          return { roomBytes: windowBytes - bytes, isBusy: 2 * bytes > windowBytes }
+        },
+      },
       random: this.#random,
       timings: {
         tickMs: TICK_MS,
@@ -375,7 +388,11 @@ export class SimNode {
         soon: (run) => {
           if (host === this.#host) this.#scheduleTurn(run)
         },
-        every: (ms, run) => this.#every(ms, run),
+        every: (ms, run) =>
+          this.#every(ms, () => {
+            sentBytes.clear()
+            run()
+          }),
       },
       ...(snapshots ? { snapshots: this.#newCarrier() } : {}),
       onFatal: failed,

@@ -101,6 +101,8 @@ export class HostCluster {
     readonly priority: FramePriority
   }[] = []
   readonly #timings: Partial<RaftTimings>
+  /** Returns true if the test delivers the frame itself, or drops it. */
+  intercepts: ((sent: HostCluster['frames'][number]) => boolean) | undefined
   /** Snapshots that are sent do not arrive. */
   losesSnapshots = false
   /** The node of each turn so far. */
@@ -124,6 +126,7 @@ export class HostCluster {
       readonly defersCommits?: boolean
       readonly appliesInBulk?: boolean
       readonly sendParts?: NonNullable<RaftTransport['sendParts']>
+      readonly windowOf?: NonNullable<RaftTransport['windowOf']>
       readonly seed?: number
       readonly timers?: Omit<TurnScheduler, 'soon'>
     } & Pick<RaftHostOptions, 'epoch' | 'rollbacks'> = {},
@@ -136,8 +139,11 @@ export class HostCluster {
       store,
       transport: {
         ...(options.sendParts && { sendParts: options.sendParts }),
+        ...(options.windowOf && { windowOf: options.windowOf }),
         send: (to, frame, priority) => {
-          this.frames.push({ from: id, to, frame, priority })
+          const sent = { from: id, to, frame, priority }
+          this.frames.push(sent)
+          if (this.intercepts?.(sent) === true) return true
           this.#queue.push(() => {
             const target = this.nodes.get(to)
             if (target !== undefined && !this.#cut.has(`${id}>${to}`)) target.host.receive(idOf(id), frame)

@@ -4,6 +4,7 @@ import { type ByteBudget, type Clock, systemClock } from '@sluice/foundation'
 import type { WebSocket } from 'ws'
 import { overBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
+import { uploadTurn } from '../forwarding/upload-turns.js'
 
 /** RFC 6455 §7.4. */
 export const CloseCode = { STOPPING: 1001, MALFORMED: 1002, OVERLOADED: 1013 } as const
@@ -144,6 +145,7 @@ export class ClientSocket {
     this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
     this.#releaseBudget()
     if (this.#partialBytes === 0 || !this.isOpen) return
+    this.#awaitTurn(sizeBytes)
     this.#reportProgress()
     if (this.#partialBytes <= SMALL_BODY_BYTES) return
     const { budget } = this.#parts
@@ -162,6 +164,13 @@ export class ClientSocket {
   #releaseBudget(): void {
     this.#parts.budget.release(this.#countedBytes)
     this.#countedBytes = 0
+  }
+
+  #awaitTurn(chunkBytes: number): void {
+    const turn = uploadTurn(this.#partialBytes, chunkBytes)
+    if (turn === undefined) return
+    this.#socket.pause()
+    void turn.then(() => this.#webSocket.isPaused || this.#socket.resume())
   }
 
   #destroySoon(): void {

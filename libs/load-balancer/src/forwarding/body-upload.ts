@@ -3,6 +3,7 @@ import type { Readable } from 'node:stream'
 import { BrokerError } from '@sluice/domain'
 import type { ByteBudget } from '@sluice/foundation'
 import { overBudget } from './body-budget.js'
+import { uploadTurn } from './upload-turns.js'
 
 /** Called once, unless the client disconnects first. */
 export type BodyDone = (error: BrokerError | undefined, body: Buffer | null) => void
@@ -61,6 +62,15 @@ export class BodyUpload {
     const rejection = this.#count()
     if (rejection === undefined) this.#chunks.push(chunk)
     else this.#reject(rejection)
+    if (this.#sizeBytes > SMALL_BODY_BYTES) this.#awaitTurn(chunk.length)
+  }
+
+  #awaitTurn(chunkBytes: number): void {
+    const turn = uploadTurn(this.#sizeBytes, chunkBytes)
+    if (turn === undefined) return
+    const { source } = this.#parts
+    source.pause()
+    void turn.then(() => source.resume())
   }
 
   #end(): void {

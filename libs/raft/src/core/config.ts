@@ -25,8 +25,8 @@ export interface CoreConfig {
   readonly appliesInBulk?: boolean
   /** See `RaftHostOptions.isReluctant`. */
   readonly isReluctant?: (() => boolean) | undefined
-  /** Returns true while a frame from the peer is arriving, behind which its messages may be waiting. */
-  readonly isReceivingFrom?: ((peer: NodeId) => boolean) | undefined
+  /** Returns for how many election timeouts to wait for a peer: more than 1 while its messages may be delayed. */
+  readonly timeoutsFor?: ((peer: NodeId) => number) | undefined
   /** Must be in [log.compactedIndex, log.lastIndex]. */
   readonly applied: LogIndex
 }

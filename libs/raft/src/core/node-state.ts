@@ -11,8 +11,6 @@ const RELUCTANT_TIMEOUTS = 3
 const CANDIDATE_TIMEOUTS_MAX = 32
 /** A voter may have to finish one write before it can start that of its vote, and its disk may be slower. */
 const VOTER_WRITES = 3
-/** A peer's arriving bytes replace its messages for at most this many election timeouts: they may be for other groups. */
-const RECEIVING_TIMEOUTS_MAX = 8
 
 /** The state that a node has in every role. */
 export class NodeState {
@@ -34,7 +32,7 @@ export class NodeState {
 
   readonly #random: Random
   readonly #isReluctant: (() => boolean) | undefined
-  readonly #isReceivingFrom: ((peer: NodeId) => boolean) | undefined
+  readonly #timeoutsFor: ((peer: NodeId) => number) | undefined
   #role: Role
   #term: Term
   #vote: NodeId | 0
@@ -70,7 +68,7 @@ export class NodeState {
     this.log = new RaftLog(config.log, this.membership)
     this.#random = config.random
     this.#isReluctant = config.isReluctant
-    this.#isReceivingFrom = config.isReceivingFrom
+    this.#timeoutsFor = config.timeoutsFor
     this.#role = this.#passiveRole
     this.#term = config.hardState.term
     this.#vote = config.hardState.vote
@@ -151,8 +149,7 @@ export class NodeState {
 
   /** Returns true if a peer that has been silent in this group for so long may have a message on its way. */
   awaits(peer: NodeId | 0, silentTicks: number): boolean {
-    if (peer === 0 || silentTicks >= RECEIVING_TIMEOUTS_MAX * this.limits.electionTicks) return false
-    return this.#isReceivingFrom?.(peer) === true
+    return peer !== 0 && silentTicks < (this.#timeoutsFor?.(peer) ?? 1) * this.limits.electionTicks
   }
 
   /** A node that is not a voter becomes a learner. */

@@ -89,8 +89,8 @@ export class Replication {
   }
 
   /**
-   * Returns true if the leader has heard from a quorum, counting itself, since the last call, or is still receiving
-   * from it. Resets each peer's activity flag.
+   * Returns true if the leader has heard from a quorum, counting itself, since the last call, or still awaits
+   * it. Resets each peer's activity flag.
    */
   takeQuorumActive(): boolean {
     const { id, membership, limits } = this.#state

@@ -1,5 +1,13 @@
 import type { NodeId } from '../core/types.js'
 
+/** A peer's arriving bytes replace its messages for at most this many election timeouts: they may be for other groups. */
+const RECEIVING_TIMEOUTS = 8
+/**
+ * A process that has missed `ticksMin` ticks may share an overloaded machine with its peers. It waits for `timeouts`
+ * election timeouts, during `factor` times the length of its stall, and at most during `ticksMax`.
+ */
+const STALL = { ticksMin: 2, timeouts: 2, factor: 8, ticksMax: 50 } as const
+
 interface PeerState {
   silentTicks: number
   /** For how many more ticks a frame counts as arriving. */
@@ -14,6 +22,8 @@ export class PeerWatch {
   readonly #receivingTicks: number
   readonly #onDown: (peer: NodeId) => void
   readonly #onUp: (peer: NodeId) => void
+  /** For how many more ticks this process counts as having stalled. */
+  #stalledTicks = 0
 
   constructor(parts: {
     readonly silentTicksMax: number
@@ -81,9 +91,17 @@ export class PeerWatch {
     peer.receivingTicks = this.#receivingTicks
   }
 
-  isReceivingFrom(id: NodeId): boolean {
+  /** Reports ticks that passed while this process was not running. */
+  missed(ticks: number): void {
+    if (ticks < STALL.ticksMin) return
+    this.#stalledTicks = Math.min(this.#stalledTicks + STALL.factor * ticks, STALL.ticksMax)
+  }
+
+  /** Returns for how many election timeouts a group should wait for a message from this peer. */
+  timeoutsFor(id: NodeId): number {
     const peer = this.#peers.get(id)
-    return peer?.isDown === false && peer.receivingTicks > 0
+    if (peer?.isDown !== false) return 1
+    return peer.receivingTicks > 0 ? RECEIVING_TIMEOUTS : this.#timeouts
   }
 
   lost(id: NodeId): void {
@@ -96,7 +114,12 @@ export class PeerWatch {
   tick(): void {
     for (const [id, peer] of this.#peers) {
       if (peer.receivingTicks > 0) peer.receivingTicks--
-      if (++peer.silentTicks >= this.#silentTicksMax) this.lost(id)
+      if (++peer.silentTicks >= this.#timeouts * this.#silentTicksMax) this.lost(id)
     }
+    if (this.#stalledTicks > 0) this.#stalledTicks--
+  }
+
+  get #timeouts(): number {
+    return this.#stalledTicks > 0 ? STALL.timeouts : 1
   }
 }

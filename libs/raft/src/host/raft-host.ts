@@ -52,7 +52,7 @@ export class RaftHost implements GroupHost {
   readonly #unknownPeers = new Set<NodeId>()
   /** The latest epoch seen from each peer. */
   readonly #epochs = new Map<NodeId, number>()
-  readonly #isReceivingFrom = (peer: NodeId): boolean => this.#watch.isReceivingFrom(peer)
+  readonly #timeoutsFor = (peer: NodeId): number => this.#watch.timeoutsFor(peer)
   #dirty = new Set<RaftGroup>()
   /** Set when a group closes or changes its membership. */
   #peersMayLeave = false
@@ -177,7 +177,7 @@ export class RaftHost implements GroupHost {
       hardState: log.hardState,
       applied: settings.applied,
       isReluctant: this.#options.isReluctant,
-      isReceivingFrom: this.#isReceivingFrom,
+      timeoutsFor: this.#timeoutsFor,
       ...(settings.isRecovering === undefined ? {} : { isRecovering: settings.isRecovering }),
       ...(settings.defersCommits === undefined ? {} : { defersCommits: settings.defersCommits }),
       appliesInBulk: settings.appliesInBulk ?? false,
@@ -299,11 +299,12 @@ export class RaftHost implements GroupHost {
 
   /**
    * @param skippedTicks how many ticks passed before this one while every group was quiesced
-   * @param missedTicks how many passed while this process was not running. They count only towards its own heartbeats.
+   * @param missedTicks how many passed while this process was not running. They never count against a peer.
    */
   #tick(skippedTicks: number, missedTicks: number): void {
     if (this.#stopped) return
     try {
+      if (missedTicks > 0) this.#watch.missed(missedTicks)
       this.#waker.reportDown(this.#watch.downPeers())
       for (const group of this.#awake) {
         group.tick(missedTicks)

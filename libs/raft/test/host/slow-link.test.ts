@@ -173,10 +173,32 @@ test('a follower that was not scheduled reads its input before its timer expires
   await cluster.settle()
   const { host, machine } = cluster.node(2)
   const stateCount = machine.states.length
-  fire(5000)
+  fire(150)
   host.receive(idOf(1), encodeFrame([], 0))
   await cluster.settle()
   expect(machine.states).toHaveLength(stateCount)
+})
+
+test.each([
+  [0, 10],
+  [400, 20],
+])('after a delay of %i ms, a follower gives up its silent leader at tick %i', async (lateMs, ticks) => {
+  const { cluster, fire } = await withTimer(2)
+  cluster.isolate(2)
+  for (let tick = 1; tick <= ticks; tick++) {
+    expect(cluster.group(2).state.leader).toBe(1)
+    fire(tick === 1 ? lateMs : 0)
+    await cluster.settle()
+  }
+  expect(cluster.group(2).state.leader).toBe(0)
+})
+
+test('a follower that has stalled gives up a disconnected leader at once', async () => {
+  const { cluster, fire } = await withTimer(2)
+  fire(400)
+  await cluster.settle()
+  cluster.node(2).host.peerDown(idOf(1))
+  expect(cluster.group(2).state.leader).toBe(0)
 })
 
 test('a leader whose tick is late sends its heartbeats at once', async () => {

@@ -14,10 +14,11 @@ test('a turn reads eight large uploads, and a small one does not wait for the ot
   const large = Array.from({ length: 40 }, () => upload(1024 * 1024).then(() => endedCount++))
   await upload(2 * CHUNK_BYTES)
   const counts: number[] = []
-  for (let i = 0; i < 5; i++) {
+  for (let i = 0; i < 4; i++) {
     await nextTurn()
     counts.push(endedCount)
   }
   await Promise.all(large)
-  expect(counts).toEqual([8, 16, 24, 32, 40])
+  // The first count includes the turn in which the uploads began.
+  expect(counts).toEqual([16, 24, 32, 40])
 })

@@ -12,6 +12,7 @@ import {
 import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
+import { uploadTurn } from '../forwarding/upload-turns.js'
 import { LargeResponses } from './large-responses.js'
 
 /** RFC 6455 §7.4. */
@@ -200,6 +201,7 @@ export class ClientSocket implements BudgetHolder {
     this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
     this.#releaseBudget()
     if (this.#partialBytes === 0 || !this.isOpen) return
+    this.#awaitTurn(sizeBytes)
     this.#reportProgress()
     if (this.#partialBytes <= SMALL_BODY_BYTES) return
     const { budget } = this.#parts
@@ -220,6 +222,13 @@ export class ClientSocket implements BudgetHolder {
     this.#parts.budget.endUpload(this)
     this.#parts.budget.release(this.#countedBytes)
     this.#countedBytes = 0
+  }
+
+  #awaitTurn(chunkBytes: number): void {
+    const turn = uploadTurn(this.#partialBytes, chunkBytes)
+    if (turn === undefined) return
+    this.#socket.pause()
+    void turn.then(() => this.#webSocket.isPaused || this.#socket.resume())
   }
 
   #destroySoon(): void {

@@ -5,7 +5,7 @@ interface TickerParts {
   readonly tickMs: number
   /** The interval of an idle host's keep-alives. */
   readonly idleTicks: number
-  readonly tick: (skippedTicks: number) => void
+  readonly tick: (skippedTicks: number, missedTicks: number) => void
 }
 
 /** A host's timer. While the host is idle, it fires only for keep-alives, and counts the ticks that it has skipped. */
@@ -50,18 +50,25 @@ export class Ticker {
   #fireEvery(ticks: number): void {
     const cancelPrevious = this.#cancel
     this.#isSlow = ticks > 1
-    this.#cancel = this.#parts.scheduler.every(ticks * this.#parts.tickMs, () => this.#fire())
+    this.#cancel = this.#parts.scheduler.every(ticks * this.#parts.tickMs, (lateMs) => this.#fire(lateMs))
     cancelPrevious?.()
   }
 
-  #fire(): void {
+  /** After a stall, the tick waits until the frames that arrived meanwhile have been read. */
+  #fire(lateMs = 0): void {
+    const missedTicks = Math.floor(lateMs / this.#parts.tickMs)
+    if (missedTicks === 0) this.#tick(0)
+    else this.#parts.scheduler.soon(() => this.#tick(missedTicks))
+  }
+
+  #tick(missedTicks: number): void {
     const { scheduler, idleTicks, tick } = this.#parts
     const ticks = this.#tickedAt === undefined ? 1 : Math.round(this.#elapsedTicks())
     // A shared timer can run the new interval together with the one that it replaces.
     if (ticks === 0) return
     this.#tickedAt = this.#isSlow ? scheduler.monotonic?.() : undefined
     // A stall of this process does not count against its peers.
-    tick(ticks > idleTicks + 1 ? 0 : ticks - 1)
+    tick(ticks > idleTicks + 1 ? 0 : ticks - 1, missedTicks)
   }
 
   #elapsedTicks(): number {

@@ -60,6 +60,8 @@ export class RaftCore {
   #leader: Leader | undefined
   #recovery: Recovery | undefined
   #election: Election | undefined
+  /** The last term in which this node gave up a pre-vote for a rival. */
+  #yieldedTerm = -1
   #persistId = 0
   #persistedId = 0
 
@@ -480,6 +482,7 @@ export class RaftCore {
       case MessageKind.VOTE:
         if (this.#recovery?.mayVoteFor(message.from) === false) rejectVoteRequest(this.#state, message)
         else respondToVoteRequest(this.#state, message)
+        this.#yieldToRival(message)
         break
       case MessageKind.PRE_VOTE_RESPONSE:
       case MessageKind.VOTE_RESPONSE:
@@ -518,6 +521,21 @@ export class RaftCore {
       default:
         unreachable(message.kind)
     }
+  }
+
+  /**
+   * Two nodes whose pre-votes cross would both become candidates, and split the vote. One of them therefore gives up,
+   * chosen by the Raft group id so that each wins half of the groups. It does so only once per term, because the rival
+   * may be unable to win.
+   */
+  #yieldToRival({ kind, from, term, index, logTerm }: RaftMessage): void {
+    const state = this.#state
+    if (kind !== MessageKind.PRE_VOTE || this.#election?.kind !== 'pre-vote') return
+    if (term !== state.term + 1 || this.#yieldedTerm === state.term) return
+    const outranks = this.group % 2 === 0 ? from > this.id : from < this.id
+    if (!outranks || !state.log.isUpToDate({ index, term: logTerm })) return
+    this.#yieldedTerm = state.term
+    this.#follow(state.term, 0)
   }
 
   /** "If votes received from majority of servers: become leader" (Raft paper, figure 2). */

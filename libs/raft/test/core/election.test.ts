@@ -16,6 +16,20 @@ function respond(driver: CoreDriver, fields: Partial<RaftMessage>): RaftMessage 
   return driver.takeSent().find((sent) => responses.includes(sent.kind))
 }
 
+test('of two nodes whose pre-votes cross, exactly one gives up, and only once per term', () => {
+  const rolesAfterCrossing = (id: number, rival: number): readonly Role[] => {
+    const driver = new CoreDriver({ id: nodeId(id) })
+    return [1, 2].map(() => {
+      driver.timeOut()
+      driver.receive(request({ kind: MessageKind.PRE_VOTE, from: nodeId(rival), to: nodeId(id), term: 1 }))
+      return driver.core.role
+    })
+  }
+  const [one, other] = [rolesAfterCrossing(1, 2), rolesAfterCrossing(2, 1)]
+  expect(new Set([one[0], other[0]])).toEqual(new Set([Role.FOLLOWER, Role.PRE_CANDIDATE]))
+  expect([one[1], other[1]]).toEqual([Role.PRE_CANDIDATE, Role.PRE_CANDIDATE])
+})
+
 describe('votes', () => {
   test('"Each server will vote for at most one candidate in a given term, on a first-come-first-served basis"', () => {
     const driver = new CoreDriver()

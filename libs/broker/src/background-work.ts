@@ -353,6 +353,7 @@ function leadershipBalancer(parts: BackgroundWorkParts): LeadershipBalancer {
     self: brokerId,
     replicas: () => [...metadataToHandOver(parts), ...placement.replicas.all()],
     isFit: (id) => health.fitness.isFit(id),
+    isLessImpaired: (id) => health.fitness.isLessImpaired(id),
     mayLead: (id) => {
       const broker = metadata.source.state.broker(id)
       return broker?.state !== 'maintenance' && (broker === undefined || !isLeaving(broker))

@@ -208,6 +208,7 @@ export class ClusterMember {
       replicas,
       reader: fetches.reader,
       peers,
+      host,
       client,
     })
     const letters = new DeadLetterIndex({ ...parts, source, client })

@@ -17,7 +17,7 @@ interface Needs extends Pick<
   readonly catchUp: PartitionCatchUp
   readonly isStallShared: () => boolean
   readonly logRecovery: Pick<LogRecovery, 'rolledBack' | 'isStale'>
-  readonly fitness: { readonly isImpaired: boolean }
+  readonly fitness: { readonly isReluctant: boolean }
 }
 
 export interface OpenedRaftHost {
@@ -51,7 +51,7 @@ export function openRaftHost(needs: Needs): OpenedRaftHost {
       monotonic: () => systemClock.monotonic(),
     },
     snapshots: exchange,
-    isReluctant: () => needs.fitness.isImpaired,
+    isReluctant: () => needs.fitness.isReluctant,
     isStallShared: needs.isStallShared,
     rollbacks: {
       uuid: Buffer.from(needs.nodeUuid, 'hex'),

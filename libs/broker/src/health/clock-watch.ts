@@ -85,10 +85,10 @@ export class ClockWatch {
     const { skewMs } = clock
     const now = clock.monotonic()
     this.#doubtedSince = clock.isAgreed && skewMs === 0 ? undefined : (this.#doubtedSince ?? now)
-    if (ntp.isWrong) fitness.impair('clock', { ntpOffsetMs: offsetMs })
+    if (ntp.isWrong) fitness.impair('clock', 'severe', { ntpOffsetMs: offsetMs })
     else if (skewMs === 0 || this.#hasStayed(ntp.clock.now())) fitness.clear('clock')
     else if (vote?.basis === 'majority' && (isFirst || now - this.#doubtedSince! >= GRACE_MS))
-      fitness.impair('clock', { skewMs })
+      fitness.impair('clock', 'mild', { skewMs })
   }
 
   /** Returns how far the cluster time is behind NTP, or behind a machine whose clock has just jumped. */

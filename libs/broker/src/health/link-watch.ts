@@ -43,6 +43,7 @@ export class LinkWatch {
   /** For how many checks in a row each link has looked broken, by peer. */
   #suspicions = new Map<number, Suspicion>()
   #broken: readonly number[] = []
+  #isDoubtful = false
   #impairedAt = -Infinity
 
   constructor(parts: Parts) {
@@ -60,6 +61,14 @@ export class LinkWatch {
   get stats(): NonNullable<BrokerStats['links']> {
     const { peerIds, peers } = this.#parts
     return { broken: this.#broken, silent: peerIds().filter((id) => peers.link(id)?.isSilent === true) }
+  }
+
+  /**
+   * True from one check before a link can count as broken. Peers must learn of that before they receive this broker's
+   * leaderships, or they would transfer them back.
+   */
+  get isDoubtful(): boolean {
+    return this.#isDoubtful
   }
 
   /** Call it every `VITALS_MS`. */
@@ -87,11 +96,14 @@ export class LinkWatch {
         (reports.get(id) !== undefined || !this.#isConnected(id)),
     )
     // A peer that reaches no broker is itself at fault.
-    const peers = this.#broken.filter((id) => reports.get(id)?.links?.reached.length !== 0)
+    const impairs = (id: number): boolean => reports.get(id)?.links?.reached.length !== 0
+    this.#isDoubtful = suspects.some((id) => impairs(id) && this.#suspicions.get(id)!.count >= CONFIRM_CHECKS - 1)
+    const peers = this.#broken.filter(impairs)
     if (peers.length > 0) {
       this.#impairedAt = clock.monotonic()
-      fitness.impair('network', { peers })
-    } else if (clock.monotonic() - this.#impairedAt >= HOLD_MS) fitness.clear('network')
+      fitness.impair('network', 'severe', { peers })
+    } else if (clock.monotonic() - this.#impairedAt < HOLD_MS) fitness.impair('network', 'mild')
+    else fitness.clear('network')
   }
 
   describe(metrics: Metrics): void {

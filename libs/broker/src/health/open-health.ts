@@ -65,6 +65,12 @@ export function openHealth(needs: Needs): Health {
   }
   const storage = new StorageLatency({ ...needs, fitness, peers, peerIds })
   const links = new LinkWatch({ self: brokerId, peerIds, peers: needs.peers, vitals: peers, fitness, clock })
+  const impairmentVitals = (): Pick<Vitals, 'impairments' | 'isMildlyImpaired'> => {
+    const doubts = links.isDoubtful ? [...storage.doubts, 'network'] : storage.doubts
+    const impairments = [...new Set([...fitness.impairments, ...doubts])]
+    const isMild = impairments.length > 0 && !fitness.isSeverelyImpaired && !links.isDoubtful
+    return { impairments, ...(isMild && { isMildlyImpaired: true }) }
+  }
   return {
     fitness,
     clocks,
@@ -92,7 +98,7 @@ export function openHealth(needs: Needs): Health {
       ...(time.clusterClock.isAgreed && { clusterTime: clock.now() }),
       ...(time.clusterClock.acceptedJumps.length > 0 && { jumps: time.clusterClock.acceptedJumps }),
       ...(clocks.contestedMs !== undefined && { contestedJumpMs: clocks.contestedMs }),
-      impairments: [...new Set([...fitness.impairments, ...storage.doubts])],
+      ...impairmentVitals(),
       storage: storage.vitals,
       links: links.vitals,
     }),

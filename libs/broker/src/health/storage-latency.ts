@@ -106,8 +106,9 @@ export class StorageLatency {
       const bounds = device === 'database' ? this.#withFlushes(measured) : measured
       const others = reports.map((report) => report?.[device])
       verdict.round({ bounds, bytesPerSecond }, others)
+      const isStalled = (bounds?.lowerMs ?? 0) >= LATENCY_MS_MAX
       if (verdict.slow === undefined) fitness.clear(device)
-      else fitness.impair(device, { ...verdict.slow })
+      else fitness.impair(device, isStalled ? 'severe' : 'mild', { ...verdict.slow })
       if (verdict.isSuspect || others.some((other) => other?.isSuspect === true)) this.#probe(device)
     }
   }

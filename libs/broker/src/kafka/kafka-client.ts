@@ -15,6 +15,7 @@ export type Routing =
 const PLATFORMATIC = 'platformatic-kafka'
 /** Other clients that send this version of Metadata name their software on every connection. */
 const PLATFORMATIC_METADATA_VERSION = 12
+const KAFKAJS_METADATA_VERSION = 6
 
 /** What a connection's requests have revealed about its client. */
 export class KafkaClient {
@@ -70,6 +71,14 @@ export class KafkaClient {
         ? metadataVersion >= PLATFORMATIC_METADATA_VERSION
         : this.softwareName === PLATFORMATIC
     return isPlatformatic && (namesTopics || this.isTransactional)
+  }
+
+  /**
+   * True if only a Metadata response without errors makes the client leave a broker that is cut off. KafkaJS retries an
+   * error at the same broker, and a closed connection after a backoff that doubles until its consumer restarts.
+   */
+  needsGuessedLeaders(metadataVersion: number): boolean {
+    return this.mayBeKafkaJs && metadataVersion === KAFKAJS_METADATA_VERSION
   }
 
   routingOf(acks: number): Routing {

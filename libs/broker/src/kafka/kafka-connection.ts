@@ -8,13 +8,13 @@ import {
   ProtocolError,
   readRequestHeader,
   type RequestHeader,
-  SASL_HANDSHAKE,
 } from '@sluice/kafka-protocol'
 import { BrokerError } from '@sluice/domain'
 import type { Logger } from 'pino'
 import type { KafkaAccess } from './kafka-access.js'
 import { KafkaClient } from './kafka-client.js'
 import { KafkaError } from './kafka-errors.js'
+import { cutOffError } from './kafka-leaders.js'
 import type { PendingLogins } from './pending-logins.js'
 import type { MemoryHolder, RequestMemory } from './request-memory.js'
 import type { RequestRouter } from './request-router.js'
@@ -232,11 +232,11 @@ export class KafkaConnection implements MemoryHolder, Sender {
 
   #respond(exchange: Exchange, header: RequestHeader, frame: Uint8Array): Promise<readonly Uint8Array[]> {
     const { listener, access, router } = this.#parts
-    // KafkaJS connects with one of these requests, and tries another broker only after a reset.
-    const isConnecting = header.apiKey === API_VERSIONS.key || header.apiKey === SASL_HANDSHAKE.key
-    if (isConnecting && this.#parts.isCutOff()) {
+    // A new KafkaJS client begins with this request, and tries another broker only after a reset. A consumer that
+    // reconnects omits it, and must get through, because only NOT_COORDINATOR makes it leave its coordinator.
+    if (header.apiKey === API_VERSIONS.key && this.#parts.isCutOff()) {
       this.#parts.reset()
-      return Promise.reject(new BrokerError('NOT_READY', 'this broker is cut off from most other brokers'))
+      return Promise.reject(cutOffError())
     }
     const context = {
       version: header.apiVersion,

@@ -2,6 +2,7 @@ import { callRpc, RPC } from '@sluice/contracts'
 import { BrokerError, GROUP_LOG } from '@sluice/domain'
 import { type Clock, delay } from '@sluice/foundation'
 import type { KafkaAddress, PartitionInfo } from '@sluice/metadata'
+import type { NodeId, RaftHost } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { MetadataSource } from '../metadata/metadata-source.js'
 import type { ReplicaSet } from '../placement/replica-set.js'
@@ -18,6 +19,7 @@ interface Parts {
   readonly source: MetadataSource
   readonly replicas: Pick<ReplicaSet, 'get'>
   readonly peers: Pick<BrokerPeers, 'link'>
+  readonly host: Pick<RaftHost, 'hears'>
   readonly clock: Clock
 }
 
@@ -69,12 +71,31 @@ export class KafkaLeaders {
    * @throws BrokerError NOT_READY, which closes the connection, if most other machines are silent
    */
   checkNotCutOff(): void {
-    if (this.isCutOff) throw new BrokerError('NOT_READY', 'this broker is cut off from most other brokers')
+    if (this.isCutOff) throw cutOffError()
   }
 
   get isCutOff(): boolean {
     const brokers = this.#parts.source.state.brokers()
     return 2 * brokers.filter(({ id }) => this.isSilent(id)).length > brokers.length
+  }
+
+  /** Like `isCutOff`, but true after one election timeout, which is when this broker loses its leaders. */
+  get seemsCutOff(): boolean {
+    const brokers = this.#parts.source.state.brokers()
+    return 2 * brokers.filter(({ id }) => this.#seemsSilent(id)).length > brokers.length
+  }
+
+  /** Gives each partition that lacks a leader a replica that this broker does not hear, which may know better (ADR 101). */
+  withGuesses(
+    partitions: readonly PartitionInfo[],
+    known: ReadonlyMap<number, Leadership>,
+  ): ReadonlyMap<number, Leadership> {
+    return new Map(
+      partitions.map(({ groupId: raftGroupId, replicas }) => {
+        const { leader, term } = known.get(raftGroupId)!
+        return [raftGroupId, { leader: leader || (replicas.find((id) => this.#seemsSilent(id)) ?? 0), term }]
+      }),
+    )
   }
 
   /** True if this broker is connected to fewer than half of the brokers, so it cannot tell which of them are running. */
@@ -136,9 +157,15 @@ export class KafkaLeaders {
     const deadline = clock.monotonic() + ELECTION_MS
     while (
       clock.monotonic() < deadline &&
-      [...(await this.of(partitions)).values()].some(({ leader }) => leader === 0)
+      [...(await this.of(partitions)).values()].some(({ leader }) => leader === 0) &&
+      !this.seemsCutOff
     )
       await delay(RETRY_MS)
+  }
+
+  #seemsSilent(brokerId: number): boolean {
+    const link = this.#parts.peers.link(brokerId)
+    return link !== undefined && (link.connected ? !this.#parts.host.hears(brokerId as NodeId) : link.isSilent)
   }
 
   async #ask(brokerId: number, raftGroupIds: readonly number[]): Promise<readonly Leadership[]> {
@@ -147,6 +174,11 @@ export class KafkaLeaders {
     // After a failure, the other replicas may know the leader.
     return callRpc(link, RPC.LEADERS, raftGroupIds, { timeoutMs: ASK_MS }).catch(() => [])
   }
+}
+
+/** Closes the connection on which it is thrown. */
+export function cutOffError(): BrokerError {
+  return new BrokerError('NOT_READY', 'this broker is cut off from most other brokers')
 }
 
 /**

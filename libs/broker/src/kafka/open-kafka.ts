@@ -1,4 +1,5 @@
 import { AccessControl } from '@sluice/access'
+import type { RaftHost } from '@sluice/raft'
 import type { BrokerPeers } from '../broker-peers.js'
 import type { LevelHold } from '../joining/level-hold.js'
 import type { MemberParts } from '../member-parts.js'
@@ -25,6 +26,7 @@ interface Needs
     Pick<MemberParts, 'brokerId' | 'config' | 'stores' | 'clock' | 'random' | 'logger'>,
     Pick<KafkaParts, 'source' | 'isLagging' | 'replicas' | 'reader' | 'client'> {
   readonly peers: BrokerPeers
+  readonly host: Pick<RaftHost, 'hears'>
   readonly firstRefresh: Pick<FirstRefresh, 'isDone'>
   readonly hold: Pick<LevelHold, 'reason'>
 }

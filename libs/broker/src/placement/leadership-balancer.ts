@@ -26,8 +26,10 @@ export interface BalancedReplica {
 export interface LeadershipBalancerParts {
   readonly self: number
   readonly mayLead: (brokerId: number) => boolean
-  /** An unfit broker receives no leadership, and gives up its own if a fit one can take over. */
+  /** An unfit broker gives up its leaderships if a fit one can take over. */
   readonly isFit: (brokerId: number) => boolean
+  /** An unfit broker receives a leadership only if no replica is fit, and it is less impaired than this broker. */
+  readonly isLessImpaired: (brokerId: number) => boolean
   readonly replicas: () => Iterable<BalancedReplica>
 }
 
@@ -101,11 +103,11 @@ export class LeadershipBalancer {
   /** Returns the broker that should take over a partition from this one, if there is one that may be ready to. */
   #successorOf({ info, group }: BalancedReplica): number | undefined {
     if (!group.isLeader) return undefined
-    const { self, mayLead, isFit } = this.#parts
+    const { self, mayLead, isFit, isLessImpaired } = this.#parts
     const eligible = info.replicas.filter((id) => mayLead(id))
-    const successors = (mayLead(self) && isFit(self) ? eligible.slice(0, 1) : eligible).filter((id) =>
-      isFit(id),
-    )
+    const candidates = mayLead(self) && isFit(self) ? eligible.slice(0, 1) : eligible
+    const fit = candidates.filter((id) => isFit(id))
+    const successors = fit.length > 0 ? fit : candidates.filter((id) => isLessImpaired(id))
     if (successors[0] === self) return undefined
     return (
       successors.find((id) => isCaughtUp(group, id)) ??

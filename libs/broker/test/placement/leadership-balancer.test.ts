@@ -53,8 +53,9 @@ function roundsOf(
   partitions: readonly Partition[],
   mayLead: (id: number) => boolean = () => true,
   isFit: (id: number) => boolean = () => true,
+  isLessImpaired: (id: number) => boolean = () => false,
 ) {
-  const balancer = new LeadershipBalancer({ self: SELF, mayLead, isFit, replicas: () => partitions })
+  const balancer = new LeadershipBalancer({ self: SELF, mayLead, isFit, isLessImpaired, replicas: () => partitions })
   return (succeeds: (partition: Partition) => boolean = () => true): number => {
     balancer.round(partitions.slice(0, 2))
     const started = partitions.filter(({ transferee }) => transferee !== undefined)

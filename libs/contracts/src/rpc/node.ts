@@ -64,6 +64,8 @@ const vitals = json.object({
   contestedJumpMs: json.optional(json.number),
   /** Why the broker avoids leading. Later versions may add causes. */
   impairments: json.array(json.string),
+  /** True if the broker would serve every request as a leader, in spite of its impairments. */
+  isMildlyImpaired: json.optional(json.boolean),
   storage: json.optional(json.object({ disk: deviceVitals, database: deviceVitals })),
   /** The peers that have just responded, and those to which the broker has no connection. */
   links: json.optional(json.object({ reached: json.array(json.number), lost: json.array(json.number) })),

@@ -55,20 +55,25 @@ async function describe(
 ): Promise<ResponseOf<typeof METADATA>> {
   const { access, client, listener, version } = context
   const wanted = version === 0 && request.topics?.length === 0 ? null : request.topics
-  const topics =
+  const found =
     wanted === null
       ? await allTopics(parts, access)
       : await lookUp(parts, wanted, request.allowAutoTopicCreation, access)
   await budget.spend(
-    topics.reduce((sum, topic) => sum + ('errorCode' in topic ? 1 : topic.partitions.length), 0),
+    found.reduce((sum, topic) => sum + ('errorCode' in topic ? 1 : topic.partitions.length), 0),
   )
-  const leaders = await parts.leaders.afterFirstElections(
-    topics.flatMap((topic) => ('errorCode' in topic ? [] : topic.partitions)),
-  )
+  const partitions = found.flatMap((topic) => ('errorCode' in topic ? [] : topic.partitions))
+  const known = await parts.leaders.afterFirstElections(partitions)
+  const redirects = client.needsGuessedLeaders(version) && parts.leaders.seemsCutOff
+  const leaders = redirects ? parts.leaders.withGuesses(partitions, known) : known
+  // KafkaJS asks again for a topic that the response omits.
+  const topics = redirects
+    ? found.filter((topic) => !('errorCode' in topic) || topic.errorCode !== ErrorCode.LEADER_NOT_AVAILABLE)
+    : found
   const leading = new Set(Array.from(leaders.values(), ({ leader }) => leader))
-  if (leading.has(0) || leading.size === 0 || topics.some((topic) => 'errorCode' in topic))
+  if (leading.has(0) || (leading.size === 0 && !redirects) || topics.some((topic) => 'errorCode' in topic))
     parts.leaders.checkNotCutOff()
-  const running = nodesOf(parts, listener, leading)
+  const running = nodesOf(parts, listener, leading, redirects)
   const online = new Set(running.map(({ nodeId }) => nodeId))
   return {
     brokers: client.needsStoppedCoordinators(version, wanted !== null && wanted.length > 0)
@@ -202,6 +207,7 @@ function nodesOf(
   { source, leaders, brokerId, isLagging }: KafkaParts,
   listener: string,
   required: ReadonlySet<number>,
+  redirects = false,
 ): readonly Node[] {
   // Clients forget the brokers that are not listed, which may be the only ones that can serve them.
   const listsAll = leaders.isInMinority
@@ -213,7 +219,7 @@ function nodesOf(
     return { nodeId: id, host: address.host, port: address.port, rack: rack === '' ? null : rack }
   })
   // Clients then send their next requests for the metadata, and their changes to it, to other brokers.
-  const omitsSelf = isLagging() && !required.has(brokerId) && nodes.length > 1
+  const omitsSelf = (redirects || isLagging()) && !required.has(brokerId) && nodes.length > 1
   return omitsSelf ? nodes.filter(({ nodeId }) => nodeId !== brokerId) : nodes
 }
 

@@ -2,6 +2,7 @@ import { Task } from '@sluice/foundation'
 import { ErrorCode, FIND_COORDINATOR } from '@sluice/kafka-protocol'
 import { handle, type Handler } from '../handler.js'
 import { failureOf, KafkaError } from '../kafka-errors.js'
+import { cutOffError } from '../kafka-leaders.js'
 import { groupErrorOf } from './group-errors.js'
 import type { GroupParts } from './group-parts.js'
 
@@ -27,7 +28,8 @@ export function findCoordinator(parts: GroupParts): Handler {
       const found = await locate(parts, { keys, keyType, listener }, task).catch((error: unknown) =>
         keys.map(() => notFound(groupErrorOf(error), failureOf(error).errorMessage)),
       )
-      if (found.some(({ nodeId }) => nodeId === -1)) parts.leaders.checkNotCutOff()
+      // Clients keep asking a broker that responds.
+      if (found.some(({ nodeId }) => nodeId === -1) && parts.leaders.seemsCutOff) throw cutOffError()
       return version < BATCHED_VERSION
         ? found[0]
         : { coordinators: keys.map((key, i) => ({ key, ...found[i] })) }

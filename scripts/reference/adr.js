@@ -13,7 +13,7 @@ const SUBJECTS = {
   'Jobs and delayed messages': [29, 36, 52, 55, 72, 77, 82, 83, 84, 88],
   'Dead letters': [21, 24, 33, 56, 78, 80, 81, 89],
   'Outbox and inbox': [30, 68],
-  Kafka: [31, 42, 43, 58, 59, 61, 63, 76, 87],
+  Kafka: [31, 42, 43, 58, 59, 61, 63, 76, 87, 101],
   Storage: [8, 19, 35, 40],
   'Damaged data': [48, 69, 70, 71],
   'Failures, recovery and backups': [14, 32, 44, 45, 46, 60],

@@ -8,6 +8,9 @@ import { currentWorld } from '../../../src/simulation/world/world.js'
 const OUTAGE_MS_MAX = 10_000
 const FAULT_MS = 12_000
 const PACE_MS = 400
+const ADMIN_KEY = 'k'.repeat(40)
+/** KafkaJS shortens its defaults under Jest. */
+const KAFKAJS_RETRY = { retries: 5, initialRetryTime: 300, maxRetryTime: 30_000 }
 
 let cluster: SimulatedCluster
 const undo: (() => unknown)[] = []
@@ -16,9 +19,9 @@ afterEach(async () => {
   for (const step of undo.splice(0).reverse()) await step()
 })
 
-async function startMachines(count: number): Promise<void> {
+async function startMachines(count: number, settings = {}): Promise<void> {
   const counts = { brokers: count, writeManagers: count, readManagers: count, loadBalancers: count }
-  const env = { SLUICE_CLUSTER_SECRET: 's'.repeat(40) }
+  const env = { SLUICE_CLUSTER_SECRET: 's'.repeat(40), ...settings }
   const world = currentWorld()
   cluster = await SimulatedCluster.start(world, { ...counts, env, discovery: true, kafka: true })
   undo.push(() => {
@@ -195,6 +198,31 @@ test.each([
   expect(await impairedBrokers()).toEqual([1, 2])
 })
 
+test.each([
+  ['a wrong clock', () => void (cluster.brokers[2]!.clockOffsetMs = -86_400_000)],
+  ['a slow disk', () => void (cluster.brokers[2]!.disk.latencyMs = 50)],
+])('delays get around a cut link although the third broker has %s', async (_, impair) => {
+  await startMachines(3)
+  const sluice = new Sluice(cluster.loadBalancers[2]!.url)
+  undo.push(() => sluice.close({ timeoutMs: 100 }))
+  await sluice.createTopic('timers', { partitions: 3 })
+  const publishEverywhere = (delayMs: number) =>
+    Promise.all([1, 2, 3].map((partition) => sluice.publish('timers', 'x', { partition, delayMs })))
+  const leaders = async (): Promise<number[]> => {
+    const { partitions } = await sluice.request('GET', '/topics/timers/partitions')
+    return [...new Set((partitions as { leader: number }[]).map(({ leader }) => leader))].sort()
+  }
+  const count = async (): Promise<number> =>
+    (await sluice.listOffsets('timers')).reduce((sum, { end }) => sum + end, 0)
+  impair()
+  for (let round = 0; round < 10; round++) await Promise.all([publishEverywhere(100), delay(1000)])
+  expect([await leaders(), await count()]).toEqual([[1, 2], 30])
+  await publishEverywhere(1000)
+  cutBothWays(1, 2)
+  await delay(OUTAGE_MS_MAX)
+  expect([await leaders(), await count()]).toEqual([[3], 33])
+})
+
 test('idle clients of one partition leave a machine that is cut off from both peers', async () => {
   await startMachines(3)
   const urls = cluster.loadBalancers.map(({ url }) => url)
@@ -248,6 +276,82 @@ test('a new KafkaJS client skips a bootstrap server that is cut off from both pe
   const producer = kafka.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
   undo.push(() => producer.disconnect())
   await producer.connect()
+  expect(await producer.send({ topic: 'new', messages: [{ value: 'one' }] })).toMatchObject([
+    { errorCode: 0 },
+  ])
+})
+
+/** Starts three machines with access control, and returns a client that does not use the first. */
+async function startWithKeys(): Promise<Sluice> {
+  await startMachines(3, { SLUICE_ADMIN_KEY: ADMIN_KEY })
+  const sluice = new Sluice(cluster.loadBalancers[1]!.url, { key: ADMIN_KEY })
+  undo.push(() => sluice.close({ timeoutMs: 100 }))
+  await sluice.createTopic('orders', { partitions: 3 })
+  return sluice
+}
+
+function kafkaJsOf(brokers: string[]): kafkajs.Kafka {
+  const sasl = { mechanism: 'plain', username: 'test', password: ADMIN_KEY } as const
+  return new kafkajs.Kafka({ brokers, sasl, retry: KAFKAJS_RETRY, logLevel: kafkajs.logLevel.NOTHING })
+}
+
+/** Connects a consumer. Its `run` returns the list to which it adds each message's value. */
+async function connectConsumer(kafka: kafkajs.Kafka, groupId: string) {
+  const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 500, retry: KAFKAJS_RETRY })
+  undo.push(() => consumer.disconnect())
+  await consumer.connect()
+  const run = async (): Promise<string[]> => {
+    const values: string[] = []
+    await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+    await consumer.run({
+      eachMessage: ({ message }) => Promise.resolve(void values.push(String(message.value))),
+    })
+    return values
+  }
+  return { consumer, run }
+}
+
+test('KafkaJS consumers leave a leader and a coordinator that are cut off from both peers', async () => {
+  const sluice = await startWithKeys()
+  const kafka = kafkaJsOf(cluster.kafkaBrokers)
+  const lists = await Promise.all(
+    Array.from({ length: 12 }, async (_, i) => (await connectConsumer(kafka, `group-${i}`)).run()),
+  )
+  await delay(2000)
+  cutBothWays(1, 2)
+  cutBothWays(1, 3)
+  const publishes = [1, 2, 3].map((partition) => sluice.publish('orders', 'x', { partition }))
+  await Promise.all([delay(OUTAGE_MS_MAX), ...publishes])
+  expect(lists.map(({ length }) => length >= 3)).toEqual(Array(12).fill(true))
+})
+
+test.each([
+  ['keeps its connection', false],
+  ['reconnects', true],
+])('a KafkaJS consumer that %s learns the other brokers from one that is cut off', async (_, reconnects) => {
+  const sluice = await startWithKeys()
+  await sluice.publish('orders', 'before')
+  const { consumer, run } = await connectConsumer(kafkaJsOf(cluster.kafkaBrokers.slice(0, 1)), 'group')
+  if (reconnects) await consumer.disconnect()
+  cutBothWays(1, 2)
+  cutBothWays(1, 3)
+  await delay(reconnects ? OUTAGE_MS_MAX : 2500)
+  await consumer.connect()
+  const values = await run()
+  await delay(3000)
+  expect(values).toEqual(['before'])
+})
+
+test('a KafkaJS producer creates a topic although its only connection is to a broker that is cut off', async () => {
+  await startWithKeys()
+  const producer = kafkaJsOf(cluster.kafkaBrokers.slice(0, 1)).producer({
+    createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
+  })
+  undo.push(() => producer.disconnect())
+  await producer.connect()
+  cutBothWays(1, 2)
+  cutBothWays(1, 3)
+  await delay(OUTAGE_MS_MAX)
   expect(await producer.send({ topic: 'new', messages: [{ value: 'one' }] })).toMatchObject([
     { errorCode: 0 },
   ])

@@ -103,6 +103,24 @@ test('deadlines that begin before a wrong clock is outvoted keep their duration'
   expect(await ended()).toEqual({ leases: 2, delays: 3, windows: 1 })
 })
 
+test("a short delay ends within a check of the ten seconds in which others may follow one machine's jump", async () => {
+  await start(3)
+  const { services, brokers } = cluster.simulated
+  const machine = services.filter((service) => service.kind !== 'broker' || service === brokers[0])
+  const waitsMs: number[] = []
+  // The brokers compare their clocks once a second, so each jump begins in another quarter of a second.
+  for (let quarter = 0; quarter < 4; quarter++) {
+    await delay(4000 + 250 * quarter - (performance.now() % 1000))
+    const jumpedAt = performance.now()
+    for (const service of machine) service.clockOffsetMs = YEAR
+    await sluice.publish('reminders', 'soon', { delayMs: 3000 })
+    while ((await countOf('reminders')) === quarter) await delay(50)
+    waitsMs.push(performance.now() - jumpedAt)
+    setClocks(0)
+  }
+  expect(Math.max(...waitsMs)).toBeLessThan(11_500)
+})
+
 async function expectFullDuration(startedAt: number): Promise<void> {
   await delay(startedAt + LIFETIME_MS - 5000 - Date.now())
   expect(await ended()).toEqual({ leases: 0, delays: 0, windows: 0 })

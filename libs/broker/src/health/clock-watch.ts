@@ -93,16 +93,19 @@ export class ClockWatch {
 
   /** Returns how far the cluster time is behind NTP, or behind a machine whose clock has just jumped. */
   #suggestedJumpMs(): number {
-    const { clock, ntp, others } = this.#parts
+    const { clock, ntp, others, peers } = this.#parts
     if (!clock.isAgreed) return 0
     const [now, monotonic] = [clock.now(), clock.monotonic()]
-    const peers = others().map((peer) => [peer.id, this.#readingOf(peer)?.machineTime] as const)
+    const sampled = others().map(
+      (peer) =>
+        [peer.id, this.#readingOf(peer)?.machineTime, peers.samples.get(peer.id)?.receivedAt] as const,
+    )
     let latest = ntp.unappliedTime ?? now
     for (const [id, at] of this.#steadyAt) if (monotonic - at > FOLLOW_MS) this.#steadyAt.delete(id)
-    for (const [id, time] of [['own', ntp.clock.now()] as const, ...peers]) {
+    for (const [id, time, seenAt = monotonic] of [['own', ntp.clock.now(), monotonic] as const, ...sampled]) {
       if (time === undefined) continue
       // The gap between the two thresholds keeps a drifting clock from counting as a jump.
-      if (time - now <= CLOCK_TOLERANCE_MS / 2) this.#steadyAt.set(id, monotonic)
+      if (time - now <= CLOCK_TOLERANCE_MS / 2) this.#steadyAt.set(id, seenAt)
       else if (this.#steadyAt.has(id)) latest = Math.max(latest, time)
     }
     return latest - now > CLOCK_TOLERANCE_MS ? Math.ceil(latest - now) : 0

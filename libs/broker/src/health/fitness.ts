@@ -46,8 +46,7 @@ export class Fitness {
   /** True if this broker should leave elections to others. */
   get isReluctant(): boolean {
     return (
-      this.isSeverelyImpaired ||
-      (this.isImpaired && this.#peers.samples.keys().some((id) => this.isFit(id)))
+      this.isSeverelyImpaired || (this.isImpaired && this.#peers.samples.keys().some((id) => this.isFit(id)))
     )
   }
 

@@ -97,7 +97,9 @@ export class LinkWatch {
     )
     // A peer that reaches no broker is itself at fault.
     const impairs = (id: number): boolean => reports.get(id)?.links?.reached.length !== 0
-    this.#isDoubtful = suspects.some((id) => impairs(id) && this.#suspicions.get(id)!.count >= CONFIRM_CHECKS - 1)
+    this.#isDoubtful = suspects.some(
+      (id) => impairs(id) && this.#suspicions.get(id)!.count >= CONFIRM_CHECKS - 1,
+    )
     const peers = this.#broken.filter(impairs)
     if (peers.length > 0) {
       this.#impairedAt = clock.monotonic()

@@ -165,7 +165,9 @@ export class KafkaLeaders {
 
   #seemsSilent(brokerId: number): boolean {
     const link = this.#parts.peers.link(brokerId)
-    return link !== undefined && (link.connected ? !this.#parts.host.hears(brokerId as NodeId) : link.isSilent)
+    return (
+      link !== undefined && (link.connected ? !this.#parts.host.hears(brokerId as NodeId) : link.isSilent)
+    )
   }
 
   async #ask(brokerId: number, raftGroupIds: readonly number[]): Promise<readonly Leadership[]> {

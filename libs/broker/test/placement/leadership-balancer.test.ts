@@ -55,7 +55,13 @@ function roundsOf(
   isFit: (id: number) => boolean = () => true,
   isLessImpaired: (id: number) => boolean = () => false,
 ) {
-  const balancer = new LeadershipBalancer({ self: SELF, mayLead, isFit, isLessImpaired, replicas: () => partitions })
+  const balancer = new LeadershipBalancer({
+    self: SELF,
+    mayLead,
+    isFit,
+    isLessImpaired,
+    replicas: () => partitions,
+  })
   return (succeeds: (partition: Partition) => boolean = () => true): number => {
     balancer.round(partitions.slice(0, 2))
     const started = partitions.filter(({ transferee }) => transferee !== undefined)
@@ -115,6 +121,14 @@ test('an unfit broker gives its own partitions to a fit one, and keeps them if n
   expect(roundsOf([own], undefined, () => false)()).toBe(0)
   expect(roundsOf([own], undefined, (id) => id === 3)()).toBe(1)
   expect(own.leader).toBe(3)
+})
+
+test('a less impaired broker takes over only if no replica is fit', () => {
+  const [first, second] = [new Partition(SELF), new Partition(SELF)]
+  const isLessImpaired = (id: number): boolean => id === 2
+  roundsOf([first], undefined, (id) => id === 3, isLessImpaired)()
+  roundsOf([second], undefined, () => false, isLessImpaired)()
+  expect([first.leader, second.leader]).toEqual([3, 2])
 })
 
 test('a fit broker keeps a partition whose preferred leader is unfit', () => {

@@ -99,6 +99,7 @@ export class ConsumeService {
         member,
         requestId,
         isRetry,
+        isClientSupplied: request.isClientSupplied,
         isBinary,
         attempt,
         caller,

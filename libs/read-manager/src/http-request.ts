@@ -5,11 +5,12 @@ import type { Caller } from './consume/caller.js'
 import type { StreamClient } from './stream/stream-client.js'
 
 /** Reads the headers that the load balancer adds. A request without an id gets a new one. */
-export function requestFactsOf({
-  headers,
-}: FastifyRequest): Pick<RequestFacts, 'isRetry' | 'attempt'> & { readonly requestId: string } {
-  const { requestId = randomId(), isRetry, attempt } = readRequestFacts(headers)
-  return { requestId, isRetry, attempt }
+export function requestFactsOf({ headers }: FastifyRequest): Pick<
+  RequestFacts,
+  'isRetry' | 'isClientSupplied' | 'attempt'
+> & { readonly requestId: string } {
+  const { requestId = randomId(), isRetry, isClientSupplied, attempt } = readRequestFacts(headers)
+  return { requestId, isRetry, isClientSupplied, attempt }
 }
 
 const EVENT_STREAM = {

@@ -21,7 +21,7 @@ export function relayedConsume(
   const handlers = settlementHandlers(parts)
   const consume: RelayedRoute = async (
     input,
-    { requestId, isRetry, attempt, contentType, confirms },
+    { requestId, isRetry, isClientSupplied, attempt, contentType, confirms },
     caller,
   ) => {
     const request = parseConsumeRequest(input)
@@ -39,6 +39,7 @@ export function relayedConsume(
       messagesMax: request.messagesMax ?? 1,
       requestId,
       isRetry,
+      isClientSupplied,
       // A response with a single message has no list, and so no binary form.
       isBinary: contentType === BINARY_BODY_TYPE && request.messagesMax !== undefined,
       attempt,

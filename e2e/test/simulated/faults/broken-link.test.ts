@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from '@jest/globals'
 import { Sluice } from '@sluice/client'
-import { delay } from '@sluice/foundation'
+import { delay, endedWithin } from '@sluice/foundation'
 import kafkajs from 'kafkajs'
 import { SimulatedCluster } from '../../../src/simulation/simulated-cluster.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
@@ -298,7 +298,8 @@ function kafkaJsOf(brokers: string[]): kafkajs.Kafka {
 /** Connects a consumer. Its `run` returns the list to which it adds each message's value. */
 async function connectConsumer(kafka: kafkajs.Kafka, groupId: string) {
   const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 500, retry: KAFKAJS_RETRY })
-  undo.push(() => consumer.disconnect())
+  // A consumer that is stuck can wait forever for its last fetch.
+  undo.push(() => endedWithin([consumer.disconnect()], OUTAGE_MS_MAX))
   await consumer.connect()
   const run = async (): Promise<string[]> => {
     const values: string[] = []

@@ -172,6 +172,35 @@ test('work-queue retention keeps the messages of an unsent response', async () =
   expect(await consume()).toEqual(LARGE)
 })
 
+test('an unsent response of an ephemeral consumer is redelivered if the request has no idempotency key', async () => {
+  await start()
+  await prepareLarge()
+  const registered = await cluster.api.must('POST', '/consumer/register', { topic, ephemeral: true })
+  consumer_id = Number(registered['consumer_id'])
+  await stall(balancer())
+  await restart(balancer())
+  await delay(REQUEUED_MS)
+  expect(await consume()).toEqual(LARGE)
+})
+
+test.each(['auto', 'http'] as const)(
+  'a subscription with the transport %s receives each message once, although the load balancer crashes right after a response',
+  async (transport) => {
+    await start({ client: { transport } })
+    await prepare(1)
+    const subscription = sluice.subscribe(topic)
+    const nextOffset = async (): Promise<number | undefined> => (await subscription.next()).value?.offset
+    expect(await nextOffset()).toBe(0)
+    await sluice.publish(topic, 'just before the crash')
+    expect(await nextOffset()).toBe(1)
+    await restart(balancer())
+    await delay(2 * REQUEUED_MS)
+    await sluice.publish(topic, 'after the crash')
+    expect(await nextOffset()).toBe(2)
+    await subscription.return()
+  },
+)
+
 describe('a response that was sent is not redelivered', () => {
   test.each<[string, () => Promise<unknown>]>([
     ['a graceful stop of the cluster', () => cluster.down().then(() => cluster.up())],

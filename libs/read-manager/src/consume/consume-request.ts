@@ -21,6 +21,8 @@ export interface ConsumeInFlight extends ConsumerIdentity {
   readonly requestId: string
   /** True when another read manager may have executed this request. */
   readonly isRetry: boolean
+  /** True if `requestId` comes from the client's idempotency key. */
+  readonly isClientSupplied?: boolean | undefined
   /** Higher than all earlier attempts. Undefined if the caller does not number them. */
   readonly attempt: number | undefined
   readonly caller: Caller
@@ -39,6 +41,7 @@ export interface PassRequest extends Pick<
   | 'worker'
   | 'requestId'
   | 'isRetry'
+  | 'isClientSupplied'
   | 'isBinary'
 > {
   readonly consumer: ConsumerInfo

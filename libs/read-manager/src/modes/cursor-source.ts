@@ -29,6 +29,8 @@ export class CursorSource implements PartitionSource {
   readonly #parts: ModeParts
   readonly #pass: Pass
   readonly #autoAck: boolean
+  /** True if the deliveries are pending until their response is sent. */
+  readonly #confirms: boolean
   /** The consumer's offset in each partition that was empty, by Raft group id. */
   readonly #cursors = new Map<number, number>()
   /** Requeues for the fetched messages that did not fit into the response. */
@@ -38,7 +40,10 @@ export class CursorSource implements PartitionSource {
   constructor(parts: ModeParts, pass: Pass) {
     this.#parts = parts
     this.#pass = pass
-    this.#autoAck = pass.request.consumer.ack === 'auto'
+    const { consumer, isClientSupplied } = pass.request
+    this.#autoAck = consumer.ack === 'auto'
+    // An ephemeral consumer ends with its client, which recovers a lost response by a retry with its key (ADR 91).
+    this.#confirms = this.#autoAck && !(consumer.isEphemeral === true && isClientSupplied === true)
   }
 
   /** Requeues for the messages that partitions may have delivered, but that are not in the response. */
@@ -124,7 +129,7 @@ export class CursorSource implements PartitionSource {
         messagesMax,
         bytesMax,
         autoAck,
-        confirms: autoAck,
+        confirms: this.#confirms,
         lookupOnly,
         consumerId,
         requestId,

@@ -348,7 +348,7 @@ test('a KafkaJS producer creates a topic although its only connection is to a br
   const producer = kafkaJsOf(cluster.kafkaBrokers.slice(0, 1)).producer({
     createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
   })
-  undo.push(() => producer.disconnect())
+  undo.push(() => endedWithin([producer.disconnect()], OUTAGE_MS_MAX))
   await producer.connect()
   cutBothWays(1, 2)
   cutBothWays(1, 3)

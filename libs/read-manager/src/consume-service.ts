@@ -115,6 +115,7 @@ export class ConsumeService {
           member,
           requestId,
           isRetry,
+          isClientSupplied: request.isClientSupplied,
           isBinary,
           attempt,
           caller,

@@ -4,6 +4,7 @@ import { connect as connectSecurely, type SecureContext } from 'node:tls'
 import {
   backoffMs,
   type ByteParts,
+  noteLimitReached,
   onAbort,
   type Random,
   sizeOfParts,
@@ -195,9 +196,14 @@ export class RpcLink {
         },
       )
     const count = Math.max(this.#pending.size, this.#unsent.length)
-    if ((canWait ? 2 * count : count) >= this.#limits.inFlightMax)
-      return new RpcError('OVERLOADED', `too many requests are in flight (${count})`, { outcome: 'no' })
-    return undefined
+    if ((canWait ? 2 * count : count) < this.#limits.inFlightMax) return undefined
+    noteLimitReached({
+      name: 'rpc_requests',
+      max: this.#limits.inFlightMax,
+      remedy:
+        'Further requests to that process fail with OVERLOADED. Look for a slow broker, or add managers.',
+    })
+    return new RpcError('OVERLOADED', `too many requests are in flight (${count})`, { outcome: 'no' })
   }
 
   #dispatch(frame: Frame<ByteParts>, payloadBytes: number): void {

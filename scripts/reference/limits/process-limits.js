@@ -12,6 +12,7 @@ import { VERDICTS_MAX } from '../../../libs/load-balancer/dist/forwarding/reques
 import { STREAMS_MAX } from '../../../libs/load-balancer/dist/forwarding/stream-forwarder.js'
 import { POLL_SLOTS_MAX } from '../../../libs/read-manager/dist/consume/poll-slots.js'
 import { CALLS_MAX } from '../../../libs/read-manager/dist/jobs/job-polls.js'
+import { DEFAULT_LIMITS } from '../../../libs/rpc/dist/index.js'
 import { FILE_RESERVE } from '../../../libs/service/dist/clients/connection-budget.js'
 
 const FAILS = 'The request fails with `OVERLOADED`.'
@@ -76,6 +77,12 @@ const ROWS = [
   ],
   ['long_polls_per_partition', 'Long polls at one partition', WAITERS_MAX, FAILS],
   ['awaited_jobs_per_partition', 'Jobs of one partition that long polls wait for', WATCHED_JOBS_MAX, FAILS],
+  [
+    'rpc_requests',
+    'Requests in flight from one process to another. Those that can wait get half.',
+    DEFAULT_LIMITS.inFlightMax,
+    FAILS,
+  ],
   ['response_bytes', '[Responses](#responses-in-memory) per read manager', 'See below', FAILS],
   ['queued_requests', '[Queued requests](#queued-requests) per process', 'See below', FAILS],
 ]

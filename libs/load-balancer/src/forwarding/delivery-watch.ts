@@ -31,6 +31,8 @@ export class DeliveryWatch {
   readonly #undelivered: Undelivered
   readonly #clock: Clock
   readonly #watched = new WeakMap<Socket, Watched>()
+  /** Several events can show the loss of one response. */
+  readonly #reported = new WeakSet<Uint8Array>()
 
   constructor(undelivered: Undelivered, clock: Clock) {
     this.#undelivered = undelivered
@@ -53,10 +55,14 @@ export class DeliveryWatch {
     watched.resetsUntilMs = response.shouldKeepAlive && !isLeased ? this.#clock.monotonic() + RESET_MS : 0
   }
 
-  /** Reports the last response as undelivered, because the connection closed before it was completely written. */
-  cutOff(socket: Socket): void {
-    const watched = this.#watched.get(socket)
-    if (watched !== undefined) this.#lost(watched)
+  /**
+   * Reports a response as undelivered, because the connection closed before it was completely written.
+   * @param receipt that of the last response by default
+   */
+  cutOff(socket: Socket, receipt = this.#watched.get(socket)?.receipt): void {
+    if (receipt === undefined || this.#reported.has(receipt)) return
+    this.#reported.add(receipt)
+    this.#undelivered.add(receipt)
   }
 
   #watch(socket: Socket): Watched {
@@ -68,14 +74,8 @@ export class DeliveryWatch {
     })
     socket.on('error', (error: NodeJS.ErrnoException) => {
       const isUnread = error.code === 'ECONNRESET' && this.#clock.monotonic() < watched.resetsUntilMs
-      if (error.code === 'EPIPE' || isUnread) this.#lost(watched)
+      if (error.code === 'EPIPE' || isUnread) this.cutOff(socket)
     })
     return watched
-  }
-
-  #lost(watched: Watched): void {
-    const { receipt } = watched
-    watched.receipt = undefined
-    if (receipt !== undefined) this.#undelivered.add(receipt)
   }
 }

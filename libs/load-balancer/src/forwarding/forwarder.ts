@@ -266,11 +266,11 @@ export class Forwarder {
   }
 
   /** A response that is cut off uses no delivery attempt. */
-  #countUnsent({ body, receipt = NO_RECEIPT }: Reply, { request, response }: Exchange): void {
+  #countUnsent({ body, receipt }: Reply, { request, response }: Exchange): void {
     const release = this.#unsent.add(request.socket, body.length)
     whenWritten(response, (isSent) => {
       release()
-      if (!isSent) this.#undelivered.add(Buffer.from(receipt))
+      if (!isSent && receipt !== undefined) this.#deliveries.cutOff(request.socket, receipt)
     })
   }
 }

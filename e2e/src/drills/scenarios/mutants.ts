@@ -61,7 +61,7 @@ export const REGRESSIONS: readonly (Omit<Mutant, 'faults'> & { readonly scenario
     changes: [
       {
         file: 'libs/relay/dist/relay-server.js',
-        find: 'attemptClock?.observe(attemptOf(theirs));',
+        find: 'attemptClock?.observe(doubleOf(theirs));',
         replace: '',
       },
     ],

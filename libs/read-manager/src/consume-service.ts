@@ -81,7 +81,8 @@ export class ConsumeService {
     const leftMs = (): number =>
       request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
     // A client that has disconnected may already have received its messages through another read manager.
-    if (!(await caller.isThere())) throw hasLeft()
+    await caller.refresh()
+    if (caller.gone) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
     const bytesMax = Math.min(request.bytesMax ?? Infinity, responseBytesMax)
     const demand: Demand = { topic: request.topic, messagesMax, bytesMax }
@@ -174,7 +175,8 @@ export class ConsumeService {
           // A consumer that was removed during the pass gets an error, not an empty response.
           if (messages.count === 0) await directory.consumer(request)
           // The code that sends the response checks whether the client has disconnected, so that state must be current.
-          await caller.isThere()
+          const refreshing = caller.refresh()
+          if (refreshing !== undefined) await refreshing
           isEmpty = !hasNews
           counts.delivered(messages.count, messages.sizeBytes)
           const { receipt, isPending, heldMs, leased } = delivery

@@ -9,7 +9,7 @@ import { SilenceError } from './silence.js'
 /** How long the peer has to close a connection that this side has ended. */
 const END_GRACE_MS = 1000
 /** A connection is loaded once it passes this much between two checks, and stays so for this many checks. */
-const LOAD = { bytes: 64 * 1024, checks: 30 } as const
+const LOAD = { bytes: 256 * 1024, checks: 30 } as const
 
 /**
  * An established RPC connection. It parses incoming frames, batches the outgoing frames of one event loop turn into one

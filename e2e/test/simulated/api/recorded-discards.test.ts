@@ -182,6 +182,9 @@ test("a deleted group's dead letter is either discarded or republished", async (
     consumer_id: member.consumer_id,
     force: true,
   })
+  // Two read managers can move dead letters at once, so their offsets need not be those of the jobs.
+  const letters = await peek(`${topic}.dead`)
+  expect(new Set(letters).size).toBe(150)
   const redriving = redrive({ to: 'topic', rate: 50 })
   while ((await sluice.listOffsets(topic))[0]!.end === 150) await delay(1)
   const discards = await Promise.allSettled(
@@ -190,7 +193,7 @@ test("a deleted group's dead letter is either discarded or republished", async (
     ),
   )
   const { moved } = await redriving
-  const kept = discards.flatMap(({ status }, offset) => (status === 'rejected' ? String(offset) : []))
+  const kept = letters.filter((_, offset) => discards[offset]!.status === 'rejected')
   const successor = await joinGroup(sluice, topic, { group: 'successor' })
   expect((await successor.drain()).flat().slice(150)).toEqual(kept)
   expect(moved).toBe(kept.length)

@@ -28,13 +28,17 @@ export class CallerWatch {
     return this.#caller.gone
   }
 
-  /** First handles any socket events that arrived while this process was paused. */
-  async isThere(): Promise<boolean> {
-    const now = this.#clock.monotonic()
-    if (this.#lookedMs === undefined || now - this.#lookedMs > STALL_MS) {
-      await arrivalsSeen()
+  /** Returns a promise if `gone` may be outdated, because socket events may have arrived while this process was paused. */
+  refresh(): Promise<void> | undefined {
+    if (this.#lookedMs !== undefined && this.#clock.monotonic() - this.#lookedMs <= STALL_MS) return undefined
+    return arrivalsSeen().then(() => {
       this.#lookedMs = this.#clock.monotonic()
-    }
+    })
+  }
+
+  async isThere(): Promise<boolean> {
+    const refreshing = this.refresh()
+    if (refreshing !== undefined) await refreshing
     return !this.#caller.gone
   }
 

@@ -50,7 +50,7 @@ export async function valuesOf(name: string, options: SubscribeOptions = {}): Pr
 
 /** Returns one page of a topic's values, without registering a consumer. */
 export async function peek(name: string): Promise<string[]> {
-  const { messages } = await sluice.request('GET', `/topics/${name}/messages`)
+  const { messages } = await sluice.request('GET', `/topics/${name}/messages?max_messages=1000`)
   return (messages as { message: string }[]).map(({ message }) => message)
 }
 

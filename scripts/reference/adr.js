@@ -18,7 +18,7 @@ const SUBJECTS = {
   'Damaged data': [48, 69, 70, 71],
   'Failures, recovery and backups': [14, 32, 44, 45, 46, 60],
   Performance: [26, 66, 74, 75, 79],
-  'Testing and upgrades': [7, 15, 41],
+  'Testing and upgrades': [7, 15, 41, 102],
 }
 
 const INTRODUCTION = `# Design decisions

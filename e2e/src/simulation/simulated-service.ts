@@ -6,6 +6,7 @@ import {
   startStopDeadline,
 } from '@sluice/service'
 import { HOST } from './network/simulated-network.js'
+import { chargeForRaftMessages } from './raft-cost.js'
 import type { ProcessExit, SimulatedProcess } from './world/simulated-process.js'
 import type { World } from './world/world.js'
 
@@ -47,6 +48,7 @@ export class SimulatedService {
   #service: CheckedService | undefined
   #stop: (() => Promise<void>) | undefined
   #clockOffsetMs = 0
+  #cpuSlowdown = 0
   #shouldRun = false
 
   constructor(world: World, { kind, id, port, env, start }: ServicePlan) {
@@ -74,6 +76,13 @@ export class SimulatedService {
     this.#clockOffsetMs = this.process.clockOffsetMs = ms
   }
 
+  /** Like the process's `limitCpu`, but it lasts across restarts. */
+  limitCpu(slowdown: number): void {
+    chargeForRaftMessages()
+    this.#cpuSlowdown = slowdown
+    this.process.limitCpu(slowdown)
+  }
+
   /** Spawns the process unless it is running, and does not wait for it to be ready. */
   start(): void {
     this.#shouldRun = true
@@ -81,6 +90,7 @@ export class SimulatedService {
     const process = this.#world.spawn(this.name, { isSupervised: true })
     process.clockOffsetMs = this.#clockOffsetMs
     process.monotonicOffsetMs = STARTED_AT_MS - this.#world.virtualMs
+    process.limitCpu(this.#cpuSlowdown)
     process.onExit((exit) => this.#noteExit(exit))
     this.process = process
     const starting = new AbortController()

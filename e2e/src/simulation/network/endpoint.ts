@@ -1,6 +1,9 @@
 import type { Random } from '@sluice/foundation'
+import type { Cpu } from '../world/cpu.js'
 import type { SimulatedProcess } from '../world/simulated-process.js'
+import { countFrames } from './frame-count.js'
 import type { Link } from './link.js'
+import { BURST_BYTES } from './wire.js'
 
 /** The kernels' send and receive buffers together. A writer waits while more than this is unread. */
 const WINDOW_BYTES = 1024 * 1024
@@ -24,6 +27,10 @@ export class Endpoint {
   readonly #random: Random
   readonly #onClose: () => void
   readonly #onWrite: ((bytes: Buffer) => void) | undefined
+  /** What waits for bandwidth. Beyond `WINDOW_BYTES`, it stands for the process's own buffer. */
+  #unsent: Segment[] = []
+  #unsentBytes = 0
+  #isOnWire = false
   readonly #inFlight: { readonly segment: Segment; hasArrived: boolean }[] = []
   readonly #received: Segment[] = []
   #reader: Reader | undefined
@@ -32,6 +39,8 @@ export class Endpoint {
   #hasEnded = false
   #isClosed = false
   #unreadBytes = 0
+  /** Counted only if the peer's CPU time costs. */
+  #unreadFrames = 0
   #onWritable: (() => void) | undefined
 
   constructor(parts: {
@@ -69,13 +78,14 @@ export class Endpoint {
   write(bytes: Buffer, done: () => void): void {
     if (this.#isClosed) return
     this.#onWrite?.(bytes)
+    if (this.process.cpu !== undefined || this.peer.process.cpu !== undefined) this.#chargeWrite(bytes)
     for (let at = 0; at < bytes.length;) {
       const rest = Math.min(READ_BYTES_MAX, bytes.length - at)
       const length = this.#random.next() < SPLIT_SHARE ? 1 + this.#random.below(rest) : rest
+      this.#unreadBytes += length
       this.#send(length === bytes.length ? bytes : bytes.subarray(at, at + length))
       at += length
     }
-    this.#unreadBytes += bytes.length
     if (this.#unreadBytes > WINDOW_BYTES) this.#onWritable = done
     else done()
   }
@@ -92,6 +102,7 @@ export class Endpoint {
     this.#received.length = 0
     this.#reader = undefined
     this.#onClose()
+    this.#truncateUnsent(resets ? 0 : WINDOW_BYTES)
     if (resets) this.#send('reset')
     else this.end()
   }
@@ -99,10 +110,78 @@ export class Endpoint {
   /** Loses what is in flight to this endpoint, and resets it, as a firewall that forgets the connection would. */
   drop(): void {
     this.peer.#inFlight.length = 0
+    this.peer.#truncateUnsent(0)
     this.#arrive('reset')
   }
 
+  #chargeWrite(bytes: Buffer): void {
+    const frames = countFrames(bytes)
+    if (this.peer.process.cpu !== undefined) this.#unreadFrames += frames
+    this.process.cpu?.spend('write')
+    this.process.cpu?.spend('frame', frames)
+    this.process.cpu?.spend('byte', bytes.length)
+  }
+
+  /** The unread frames count as spread evenly over the unread bytes. */
+  #chargeRead(cpu: Cpu, sizeBytes: number): void {
+    const frames = (this.peer.#unreadFrames * sizeBytes) / this.peer.#unreadBytes
+    this.peer.#unreadFrames -= frames
+    cpu.spend('event')
+    cpu.spend('frame', frames)
+    cpu.spend('byte', sizeBytes)
+  }
+
   #send(segment: Segment): void {
+    if (this.#link.wire === undefined && !this.#isOnWire && this.#unsent.length === 0) {
+      this.#transmit(segment)
+      return
+    }
+    this.#unsent.push(segment)
+    this.#unsentBytes += sizeOf(segment)
+    this.#sendBurst()
+  }
+
+  #sendBurst(): void {
+    const isWindowFull = this.#unreadBytes - this.#unsentBytes >= WINDOW_BYTES
+    if (this.#isOnWire || this.#unsent.length === 0 || (isWindowFull && this.#unsentBytes > 0)) return
+    const { wire } = this.#link
+    const unsentBytes = this.#unsentBytes
+    const burst = this.#takeUnsent(wire === undefined ? Infinity : BURST_BYTES)
+    const transmit = (): void => {
+      this.#isOnWire = false
+      for (const segment of burst) this.#transmit(segment)
+      this.#sendBurst()
+    }
+    this.#isOnWire = true
+    if (wire === undefined) transmit()
+    else wire.carry(unsentBytes - this.#unsentBytes, transmit)
+  }
+
+  #takeUnsent(bytesMax: number): Segment[] {
+    const taken: Segment[] = []
+    for (let room = bytesMax; room > 0 && this.#unsent.length > 0;) {
+      let segment = this.#unsent.shift()!
+      if (typeof segment !== 'string' && segment.length > room) {
+        this.#unsent.unshift(segment.subarray(room))
+        segment = segment.subarray(0, room)
+      }
+      taken.push(segment)
+      room -= sizeOf(segment)
+      this.#unsentBytes -= sizeOf(segment)
+    }
+    return taken
+  }
+
+  /** Drops the unsent bytes beyond `bytesMax`, but not a FIN or RST. */
+  #truncateUnsent(bytesMax: number): void {
+    if (this.#unsentBytes <= bytesMax) return
+    const kept = this.#takeUnsent(bytesMax)
+    this.#unsent = [...kept, ...this.#unsent.filter((segment) => typeof segment === 'string')]
+    this.#unreadBytes -= this.#unsentBytes
+    this.#unsentBytes = bytesMax
+  }
+
+  #transmit(segment: Segment): void {
     const packet = { segment, hasArrived: false }
     this.#inFlight.push(packet)
     this.#link.send(() => {
@@ -112,6 +191,7 @@ export class Endpoint {
   }
 
   #arrive(segment: Segment): void {
+    if (segment === 'reset') this.#truncateUnsent(0)
     if (this.#isClosed) {
       if (typeof segment !== 'string') this.#send('reset')
       return
@@ -143,6 +223,7 @@ export class Endpoint {
     }
     const bytes = this.#coalesce(first)
     this.process.record(`reads from ${this.peer.process.name}`, bytes.length)
+    if (this.process.cpu !== undefined) this.#chargeRead(this.process.cpu, bytes.length)
     this.peer.#widenWindow(bytes.length)
     // The reader may call `resume` before it returns false.
     this.#isReading = false
@@ -164,8 +245,13 @@ export class Endpoint {
 
   #widenWindow(bytes: number): void {
     this.#unreadBytes -= bytes
+    if (this.#unsent.length > 0) this.#sendBurst()
     if (this.#onWritable === undefined || this.#unreadBytes > WINDOW_BYTES) return
     this.process.after(0, this.#onWritable)
     this.#onWritable = undefined
   }
+}
+
+function sizeOf(segment: Segment): number {
+  return typeof segment === 'string' ? 0 : segment.length
 }

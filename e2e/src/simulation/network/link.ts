@@ -1,5 +1,6 @@
 import type { Random } from '@sluice/foundation'
 import type { EventLoop } from '../world/event-loop.js'
+import type { Wire } from './wire.js'
 
 const LATENCY_MS_MIN = 0.05
 const JITTER_MS = 0.5
@@ -16,6 +17,8 @@ export interface Impairment {
 
 /** One direction of the network between two processes. It outlives their restarts. */
 export class Link {
+  /** Undefined while the bandwidth is unlimited. */
+  wire: Wire | undefined
   readonly #loop: EventLoop
   readonly #random: Random
   readonly #retransmissions: (() => void)[] = []

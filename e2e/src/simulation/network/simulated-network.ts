@@ -3,6 +3,7 @@ import type { EventLoop } from '../world/event-loop.js'
 import type { SimulatedProcess } from '../world/simulated-process.js'
 import { Endpoint } from './endpoint.js'
 import { type Impairment, Link } from './link.js'
+import { Wire } from './wire.js'
 
 /** All simulated processes share this address and its ports. */
 export const HOST = '127.0.0.1'
@@ -38,6 +39,19 @@ export class SimulatedNetwork {
   /** Impairs one direction, and returns a function that heals it. */
   impair(from: string, to: string, impairment: Impairment): () => void {
     return this.#link(from, to).impair(impairment)
+  }
+
+  /**
+   * Limits one direction between two hosts, which are given as the names of their processes. All their connections
+   * share the bandwidth. Returns a function that removes the limit.
+   */
+  limitBandwidth(from: readonly string[], to: readonly string[], megabitsPerSecond: number): () => void {
+    const wire = new Wire(this.#loop, megabitsPerSecond)
+    const links = from.flatMap((sender) => to.map((receiver) => this.#link(sender, receiver)))
+    for (const link of links) link.wire = wire
+    return () => {
+      for (const link of links) if (link.wire === wire) link.wire = undefined
+    }
   }
 
   /** Resets a process's connections to one peer, or to all. */

@@ -1,5 +1,6 @@
 import { invariant, type Random, toError } from '@sluice/foundation'
 import { processLocals } from '@sluice/foundation/testing'
+import { Cpu } from './cpu.js'
 import type { EventLoop } from './event-loop.js'
 import type { Trace } from './trace.js'
 
@@ -40,7 +41,7 @@ interface ProcessParts {
   readonly trace: Trace
 }
 
-/** Owns events. They wait while it is paused, and are dropped once it has exited. */
+/** Owns events. They wait while it is paused or busy, and are dropped once it has exited. */
 export class SimulatedProcess {
   readonly name: string
   readonly pid: number
@@ -49,6 +50,8 @@ export class SimulatedProcess {
   readonly locals = new Map<unknown, unknown>()
   clockOffsetMs = 0
   monotonicOffsetMs = 0
+  /** Undefined while CPU time is free. */
+  cpu: Cpu | undefined
   readonly #trace: Trace
   readonly #exitListeners = new Set<(exit: ProcessExit) => void>()
   #isAlive = true
@@ -79,7 +82,11 @@ export class SimulatedProcess {
   }
 
   at(atMs: number, event: () => void): void {
-    if (this.#isAlive) this.loop.at(atMs, () => this.#handle(event))
+    if (!this.#isAlive) return
+    this.loop.at(atMs, () => {
+      if (this.cpu === undefined) this.#handle(event)
+      else this.cpu.run(() => this.#handle(event))
+    })
   }
 
   after(delayMs: number, event: () => void): void {
@@ -122,6 +129,12 @@ export class SimulatedProcess {
     for (const listener of this.#exitListeners) listener(exit)
     this.#exitListeners.clear()
     this.locals.clear()
+  }
+
+  /** Makes work cost this many times the CPU time of a real core. With 0, it is free again. */
+  limitCpu(slowdown: number): void {
+    if (this.cpu !== undefined) this.cpu.slowdown = slowdown
+    else if (slowdown > 0) this.cpu = new Cpu(this.loop, slowdown)
   }
 
   pause(): void {

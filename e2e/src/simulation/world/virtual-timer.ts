@@ -55,6 +55,7 @@ export class VirtualTimer {
     }
     if (this.#repeats) this.refresh()
     this.#process.record('timer', this.#delayMs)
+    this.#process.cpu?.spend('event')
     this.#callback()
   }
 }

@@ -8,8 +8,9 @@ export function chargeForRaftMessages(): void {
   if (isInstalled) return
   isInstalled = true
   const receive = Reflect.get(RaftGroup.prototype, 'receive')
-  RaftGroup.prototype.receive = function (...args): void {
+  RaftGroup.prototype.receive = function (message, entries): void {
     running?.cpu?.spend('raftMessage')
-    receive.apply(this, args)
+    running?.cpu?.spend('raftEntry', entries.length)
+    receive.call(this, message, entries)
   }
 }

@@ -3,6 +3,8 @@ import { ALL_FAULT_KINDS, parseFaultKinds } from '../chaos/fault.js'
 import { parseBrokers, parseCount, parseDuration, parseFeatureLevel, parsePositive } from '../command-line.js'
 import { QUEUE_FEATURES } from '../queues/scenario.js'
 import { parseMachineFaults } from '../scenarios/degraded/machine-faults.js'
+import { parseLoads } from '../scenarios/overload/loads.js'
+import { DEFAULT_PARTITIONS } from '../scenarios/overload/scenario.js'
 import { SWARM_FEATURES } from '../swarm/scenario.js'
 import { type CampaignSettings, runCampaign } from './campaign.js'
 import { huntMutants, rerunWithMutant } from './mutant-hunt.js'
@@ -32,7 +34,7 @@ export const simulateCommand = new Command('simulate')
   .addOption(
     new Option(
       '--faults <list>',
-      'fault kinds, prefixes or families from `chaos --list`, or those of `degraded`',
+      'fault kinds, prefixes or families from `chaos --list`, or those of `degraded`; with the scenario overload, the loads waiters, reads, burst, flood and failover',
     ).default('', 'all'),
   )
   .option(
@@ -44,6 +46,11 @@ export const simulateCommand = new Command('simulate')
     '--feature-level <level>',
     'with the scenario chaos, stay at this feature level unless --faults selects level-raised (default: the seed decides)',
     parseFeatureLevel,
+  )
+  .option(
+    '--partitions <count>',
+    `with the scenario overload, the number of queues, each with a waiting worker (default: ${DEFAULT_PARTITIONS})`,
+    parsePositive,
   )
   .option('--trace <file>', 'write every event to this file, and save the logs of passing seeds too')
   .option('--coverage <file>', 'with the scenario swarm, accumulate the covered pairs in this file')
@@ -62,6 +69,7 @@ export const simulateCommand = new Command('simulate')
       'features',
       'brokers',
       'featureLevel',
+      'partitions',
       'trace',
       'mutant',
     ]),
@@ -76,7 +84,8 @@ async function run(flags: Flags): Promise<number> {
     parseMachineFaults(faults)
     if (flags.brokers === 5)
       simulateCommand.error('error: the scenario degraded has three brokers; remove --brokers')
-  } else if (['chaos', 'transactions', 'backups', 'days'].includes(flags.scenario))
+  } else if (flags.scenario === 'overload') parseLoads(faults)
+  else if (['chaos', 'transactions', 'backups', 'days'].includes(flags.scenario))
     parseFaultKinds(faults, ALL_FAULT_KINDS)
   else if (faults !== '')
     simulateCommand.error(`error: the scenario ${flags.scenario} chooses its own faults; remove --faults`)
@@ -84,6 +93,8 @@ async function run(flags: Flags): Promise<number> {
     simulateCommand.error('error: only the scenario swarm covers pairs; remove --coverage')
   if (flags.featureLevel !== undefined && flags.scenario !== 'chaos')
     simulateCommand.error('error: only the scenario chaos takes a feature level; remove --feature-level')
+  if (flags.partitions !== undefined && flags.scenario !== 'overload')
+    simulateCommand.error('error: only the scenario overload takes a number of partitions; remove --partitions')
   const known = FEATURES[flags.scenario] ?? []
   if (flags.features !== undefined && known.length === 0)
     simulateCommand.error('error: only the scenarios swarm and queues have features; remove --features')

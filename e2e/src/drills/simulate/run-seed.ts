@@ -76,6 +76,7 @@ export function replayArguments({
   features,
   brokers,
   featureLevel,
+  partitions,
   mutant,
 }: SeedSettings): string[] {
   const flags = Object.entries({
@@ -86,6 +87,7 @@ export function replayArguments({
     features,
     brokers,
     'feature-level': featureLevel,
+    partitions,
     mutant,
   })
   return [

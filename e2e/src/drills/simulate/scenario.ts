@@ -13,6 +13,8 @@ export interface ScenarioSettings {
   readonly brokers?: number | undefined
   /** The level at which the cluster of the scenario `chaos` starts. It is raised only if `faults` selects `level-raised`. */
   readonly featureLevel?: number | undefined
+  /** The number of queues in the scenario `overload`. */
+  readonly partitions?: number | undefined
   readonly mutant?: string | undefined
 }
 

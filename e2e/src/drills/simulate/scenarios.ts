@@ -6,6 +6,7 @@ import { days } from '../scenarios/days.js'
 import { degraded } from '../scenarios/degraded/scenario.js'
 import { leasesAfterClockJump } from '../scenarios/leases-after-clock-jump.js'
 import { model } from '../scenarios/model.js'
+import { overload } from '../scenarios/overload/scenario.js'
 import { repairs } from '../scenarios/repairs/scenario.js'
 import { replicaCatchUp } from '../scenarios/replica-catch-up.js'
 import { revokedKeys } from '../scenarios/revoked-keys.js'
@@ -20,6 +21,7 @@ export const SCENARIOS = {
   days,
   degraded,
   model,
+  overload,
   queues,
   repairs,
   swarm,
@@ -43,6 +45,8 @@ export const SCENARIO_PURPOSES: Readonly<Record<ScenarioName, string>> = {
   degraded:
     'Service continues while one of three machines has a wrong clock, cut links, a slow disk, a rollback or damaged rows.',
   model: 'Delivery to workers is correct under random application behaviour.',
+  overload:
+    'With ten times the load that fits, throughput stays above half of its peak, the work per request is bounded, and the cluster recovers.',
   queues: 'Some order of the concurrent commands on a queue explains every result.',
   repairs:
     'When two of three databases or clocks fail together, every repair ends, none loses a right row, and health blames no intact broker.',

@@ -11,7 +11,8 @@ const COSTS_MS = {
   /** Both the sender and the receiver pay for frames and bytes. */
   frame: 0.015,
   byte: 2e-6,
-  raftMessage: 0.015,
+  raftMessage: 0.005,
+  raftEntry: 0.015,
 } as const
 
 export type Work = keyof typeof COSTS_MS

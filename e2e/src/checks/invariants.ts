@@ -159,6 +159,38 @@ export const SUITES: readonly Suite[] = [
     ],
   },
   {
+    title: 'Overload',
+    folders: ['drills/scenarios/overload'],
+    invariants: [
+      { checks: ['nothing-fits'], invariant: 'The smallest load has no failure, and a median latency of at most a second.' },
+      {
+        checks: ['throughput-collapsed'],
+        invariant: 'With ten times the clients that fit, the throughput of successful requests stays above half of its peak.',
+      },
+      {
+        checks: ['work-multiplied'],
+        invariant: 'A successful request then takes at most twice the frames and bytes that it takes at the load that fits.',
+      },
+      {
+        checks: ['needless-elections'],
+        invariant: 'Load causes no election. A killed broker causes at most two for each partition that it has led.',
+      },
+      {
+        checks: ['bystander-delayed'],
+        invariant: 'Unless the load saturates a core, every small publish to another topic succeeds within a second.',
+      },
+      {
+        checks: ['request-stuck', 'no-recovery'],
+        invariant:
+          'When the load ends, every request ends within 30 seconds, the leaders settle, and the load that fitted regains three quarters of its throughput.',
+      },
+      {
+        checks: ['message-lost', 'message-duplicated'],
+        invariant: 'Every broker stores each acknowledged message once, and no reader receives a leased message twice.',
+      },
+    ],
+  },
+  {
     title: 'Concurrent queue commands',
     folders: ['drills/queues'],
     invariants: [

@@ -4,11 +4,17 @@ import type { Random } from '@sluice/foundation'
 export const SECTOR_BYTES = 512
 const ZEROS = Buffer.alloc(64 * 1024)
 
+/** The whole sectors that one write has produced. They share it, because an object for each would slow garbage collection. */
+interface Extent {
+  readonly position: number
+  readonly bytes: Buffer
+}
+
 /** A file's content in the page cache and on the disk. Preallocated zeros are not stored. */
 export class SparseFile {
-  /** By sector number. A sector's buffer never changes, so both maps can share it. */
-  #cached = new Map<number, Buffer>()
-  #durable = new Map<number, Buffer>()
+  /** By sector number. An extent never changes, so both maps can share it. */
+  #cached = new Map<number, Extent>()
+  #durable = new Map<number, Extent>()
   readonly #dirty = new Set<number>()
   #sizeBytes = 0
   #durableSizeBytes = 0
@@ -25,8 +31,9 @@ export class SparseFile {
     target.fill(0, 0, count)
     const end = Math.min(position + count, this.#dataEnd)
     for (let at = position; at < end; at += SECTOR_BYTES - (at % SECTOR_BYTES)) {
+      const content = this.#contentOf(sectorOf(at))
       const skipped = at % SECTOR_BYTES
-      this.#cached.get(sectorOf(at))?.copy(target, at - position, skipped, skipped + end - at)
+      content?.copy(target, at - position, skipped, skipped + end - at)
     }
     return count
   }
@@ -37,11 +44,12 @@ export class SparseFile {
     this.#sizeBytes = Math.max(this.#sizeBytes, end)
     if (position >= this.#dataEnd && isAllZeros(bytes)) return
     this.#dataEnd = Math.max(this.#dataEnd, end)
-    for (let at = position; at < end; at += SECTOR_BYTES - (at % SECTOR_BYTES)) {
-      const sector = sectorOf(at)
-      const content = Buffer.from(this.#cached.get(sector) ?? ZEROS.subarray(0, SECTOR_BYTES))
-      content.set(bytes.subarray(at - position, (sector + 1) * SECTOR_BYTES - position), at % SECTOR_BYTES)
-      this.#cached.set(sector, content)
+    const [first, last] = [sectorOf(position), sectorOf(end - 1)]
+    const extent = { position: first * SECTOR_BYTES, bytes: Buffer.alloc((last - first + 1) * SECTOR_BYTES) }
+    for (const sector of [first, last]) this.#contentOf(sector)?.copy(extent.bytes, (sector - first) * SECTOR_BYTES)
+    extent.bytes.set(bytes, position - extent.position)
+    for (let sector = first; sector <= last; sector++) {
+      this.#cached.set(sector, extent)
       this.#dirty.add(sector)
     }
   }
@@ -86,17 +94,23 @@ export class SparseFile {
     return file
   }
 
-  #copy(sector: number, target: Map<number, Buffer>): void {
+  #contentOf(sector: number): Buffer | undefined {
+    const extent = this.#cached.get(sector)
+    const start = sector * SECTOR_BYTES - (extent?.position ?? 0)
+    return extent?.bytes.subarray(start, start + SECTOR_BYTES)
+  }
+
+  #copy(sector: number, target: Map<number, Extent>): void {
     const content = this.#cached.get(sector)
     if (content === undefined) target.delete(sector)
     else target.set(sector, content)
   }
 
   #dropBeyondSize(): void {
-    for (const [sector, content] of this.#cached) {
+    for (const sector of this.#cached.keys()) {
       const keptBytes = Math.min(SECTOR_BYTES, this.#sizeBytes - sector * SECTOR_BYTES)
       if (keptBytes <= 0) this.#cached.delete(sector)
-      else if (keptBytes < SECTOR_BYTES) this.#cached.set(sector, Buffer.from(content).fill(0, keptBytes))
+      else if (keptBytes < SECTOR_BYTES) this.#cached.set(sector, { position: sector * SECTOR_BYTES, bytes: Buffer.from(this.#contentOf(sector)!).fill(0, keptBytes) })
       this.#dataEnd = Math.max(this.#dataEnd, sector * SECTOR_BYTES + keptBytes)
     }
   }

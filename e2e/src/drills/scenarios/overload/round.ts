@@ -40,7 +40,7 @@ export async function runRound(clients: readonly Request[], offerMs: number, pau
       }
     stuckCount--
   }
-  await endedWithin(Promise.all(clients.map(loop)), offerMs + DRAIN_LIMIT_MS)
+  await endedWithin(clients.map(loop), offerMs + DRAIN_LIMIT_MS)
   const durationMs = performance.now() - startMs
   return {
     completedCount: latencies.length,

@@ -14,7 +14,7 @@ import { countTraffic, describeRound, type Round, runRound, type Traffic } from 
 export const DEFAULT_PARTITIONS = 2000
 const STEP_MS = 2000
 /** The requests in flight then take about as long again. */
-const OVERLOAD_MS = 10_000
+const OVERLOAD_MS = 5000
 const CALM_LIMIT_MS = 60_000
 const QUIET_TOPIC = 'quiet'
 const QUIET_PAUSE_MS = 100

@@ -25,7 +25,7 @@ export interface Clients {
   readonly pauseMs?: number
   /** The number of workers that start and stop with these clients. */
   readonly workerCount?: number
-  close(): Promise<unknown>
+  close?(): Promise<unknown>
 }
 
 /** One kind of client, on a cluster in which one resource is scarce. */
@@ -42,7 +42,7 @@ export interface Load {
   readonly violations?: readonly Violation[]
   connect(count: number): Clients
   /** Makes the resource plentiful again. */
-  release?(): void
+  release?(): unknown
 }
 
 const CROWD = 500
@@ -51,6 +51,8 @@ const JOB_PAUSE_MS = 500
 const DOCUMENT = { sizeBytes: 100_000, count: 60, perRead: 10 }
 const READ_MEGABITS = 150
 const BURST = { sizeBytes: 1_000_000, topics: 16, megabits: 50 }
+/** A slower core gets fewer connections, so that a turn of its event loop takes as long as on a real one. */
+const FLOOD = { topics: 16, connectionsPerCore: 2000 }
 /** A core is slowed down until it has as much idle work as a real one with this many queues. */
 const QUEUES_PER_CORE = 20_000
 const SLOWDOWN_MAX = 40
@@ -135,7 +137,7 @@ async function reads({ world, cluster, admin, ledger }: Stage): Promise<Load> {
     clientsMin: 6,
     topics: [topic],
     violations,
-    connect: (count) => ({ requests: times(count, reader), close: () => Promise.resolve() }),
+    connect: (count) => ({ requests: times(count, reader) }),
     release: world.network.limitBandwidth(namesOf(cluster.brokers), namesOf(cluster.readManagers), READ_MEGABITS),
   }
 }
@@ -156,24 +158,39 @@ async function burst({ world, cluster, admin, ledger }: Stage): Promise<Load> {
   return {
     clientsMin: 2,
     topics,
-    connect: (count) =>
-      ownClients(cluster, count, (sluice) => ledger.publish(sluice, led[sentCount++ % led.length]!, BURST)),
+    connect(count) {
+      const clients = times(count, () => new Sluice(cluster.url))
+      return {
+        requests: clients.map((sluice) => () => ledger.publish(sluice, led[sentCount++ % led.length]!, BURST)),
+        close: () => Promise.all(clients.map((sluice) => sluice.close())),
+      }
+    },
     release() {
       for (const heal of heals) heal()
     },
   }
 }
 
-/** Each client has its own connection, and publishes small messages to a cluster whose cores are all slow. */
+/**
+ * Each client publishes small messages, and all cores are slow. The clients share open connections, but not their
+ * topics there, so that the library sends each message in its own request.
+ */
 async function flood({ cluster, admin, ledger, queues }: Stage): Promise<Load> {
-  const topic = 'events'
-  await admin.createTopic(topic, { partitions: 6 })
+  const topics = times(FLOOD.topics, (index) => `events-${index}`)
+  for (const topic of topics) await admin.createTopic(topic, { partitions: 1 })
+  const connections = times(Math.round(FLOOD.connectionsPerCore / slowdownFor(queues)), () => new Sluice(cluster.url))
+  const requests = topics.flatMap((topic) => connections.map((sluice) => () => ledger.publish(sluice, topic)))
+  await Promise.all(requests.map((request) => request()))
+  const speedUp = slowDown(cluster.services, queues)
   return {
-    clientsMin: 50,
+    clientsMin: connections.length / 2,
     delaysOthers: true,
-    topics: [topic],
-    connect: (count) => ownClients(cluster, count, (sluice) => ledger.publish(sluice, topic)),
-    release: slowDown(cluster.services, queues),
+    topics,
+    connect: (count) => ({ requests: times(count, (index) => requests[index % requests.length]!) }),
+    release() {
+      speedUp()
+      return Promise.all(connections.map((sluice) => sluice.close()))
+    },
   }
 }
 
@@ -195,16 +212,12 @@ function failover({ world, cluster, queues }: Stage): Load {
   }
 }
 
-function ownClients({ url }: SimulatedCluster, count: number, send: (sluice: Sluice) => Promise<void>): Clients {
-  const clients = times(count, () => new Sluice(url))
-  return {
-    requests: clients.map((sluice) => () => send(sluice)),
-    close: () => Promise.all(clients.map((sluice) => sluice.close())),
-  }
+function slowdownFor({ names }: Queues): number {
+  return Math.min(QUEUES_PER_CORE / names.length, SLOWDOWN_MAX)
 }
 
-function slowDown(services: readonly SimulatedService[], { names }: Queues): () => void {
-  for (const service of services) service.limitCpu(Math.min(QUEUES_PER_CORE / names.length, SLOWDOWN_MAX))
+function slowDown(services: readonly SimulatedService[], queues: Queues): () => void {
+  for (const service of services) service.limitCpu(slowdownFor(queues))
   return () => {
     for (const service of services) service.limitCpu(1)
   }

@@ -72,7 +72,7 @@ async function runEpisode(rig: Rig, name: string): Promise<readonly Violation[]>
   if (violations.length > 0 && process.env['DEBUG_ALL']) { load.release?.(); await delay(3000) }
   if (violations.length > 0) return violations
   violations.push(...(await recover(rig, load, fitting)), ...(load.violations ?? []))
-  load.release?.()
+  await load.release?.()
   violations.push(...(await ledger.check(cluster.brokers)))
   if (violations.length === 0) for (const topic of load.topics ?? []) await admin.deleteTopic(topic)
   return violations
@@ -127,7 +127,7 @@ async function measure({ traffic, say, cluster }: Rig, load: Load, clientCount: 
   const DEBUG = cluster.services.map((s) => s.process.cpu!.usedMs)
   const clients = load.connect(clientCount)
   const round = await runRound(clients.requests, offerMs, clients.pauseMs)
-  if (round.stuckCount === 0) await clients.close()
+  if (round.stuckCount === 0) await clients.close?.()
   const requestCount = round.completedCount + (clients.workerCount ?? 0)
   const frames = (traffic.frames - before.frames) / requestCount
   const bytes = (traffic.bytes - before.bytes) / requestCount

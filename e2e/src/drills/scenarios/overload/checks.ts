@@ -2,6 +2,8 @@ import type { Violation } from '../../../workload/history.js'
 import { describeRound, type Round, type Traffic } from './round.js'
 
 export const OVERLOAD_FACTOR = 10
+/** The duration of a worker's long poll, within which all periodic traffic occurs. */
+export const IDLE_PERIOD_MS = 20_000
 /** A load fits if no request fails, and the median latency is at most this. Users notice a longer wait. */
 const FITTING_MS = 1000
 const THROUGHPUT_SHARE_MIN = 0.5
@@ -14,8 +16,9 @@ const RECOVERED_SHARE_MIN = 0.75
 
 export interface Measurement extends Round {
   readonly clientCount: number
-  /** Counts each worker that has started and stopped as one further request. */
-  readonly workPerRequest: Readonly<Traffic>
+  /** The successful requests, and the workers that have started and stopped. */
+  readonly requestCount: number
+  readonly traffic: Readonly<Traffic>
 }
 
 export interface Overload {
@@ -24,6 +27,8 @@ export interface Overload {
   readonly measured: Measurement
   /** The small publishes to another topic. Undefined if they share the load's queue for a core. */
   readonly bystander: Round | undefined
+  /** What the cluster and its waiting workers send in `IDLE_PERIOD_MS` without any load. */
+  readonly idle: Readonly<Traffic>
   readonly electionCount: number
   /** The partitions that a killed broker has led. */
   readonly lostLeaderCount: number
@@ -34,7 +39,7 @@ export function fits({ errors, stuckCount, medianMs }: Round): boolean {
 }
 
 export function checkOverload(overload: Overload): Violation[] {
-  const { fitting, peakThroughput, measured, bystander, electionCount, lostLeaderCount } = overload
+  const { fitting, peakThroughput, measured, bystander, idle, electionCount, lostLeaderCount } = overload
   const violations: Violation[] = []
   if (measured.throughput <= THROUGHPUT_SHARE_MIN * peakThroughput)
     violations.push({
@@ -42,7 +47,10 @@ export function checkOverload(overload: Overload): Violation[] {
       detail: `${describeRound(measured)}; the peak is ${peakThroughput.toFixed(1)} per second`,
     })
   for (const unit of ['frames', 'bytes'] as const) {
-    const [now, usual] = [measured.workPerRequest[unit], fitting.workPerRequest[unit]]
+    // Periodic traffic comes in bursts, of which a short round may have all or none.
+    const periodic = idle[unit] * Math.ceil(measured.durationMs / IDLE_PERIOD_MS)
+    const now = (measured.traffic[unit] - periodic) / measured.requestCount
+    const usual = fitting.traffic[unit] / fitting.requestCount
     if (now > WORK_FACTOR_MAX * usual)
       violations.push({
         check: 'work-multiplied',

@@ -46,6 +46,8 @@ export interface Load {
 }
 
 const CROWD = 500
+/** The whole crowd waits before the overload ends. */
+const WORKER_START_MS = 0.8
 const CROWDED_QUEUES = 20
 const JOB_PAUSE_MS = 500
 const DOCUMENT = { sizeBytes: 100_000, count: 60, perRead: 10 }
@@ -81,7 +83,7 @@ function waiters({ cluster, queues }: Stage): Load {
     clientsMax: CROWD,
     connect(count) {
       const sluice = new Sluice(cluster.url)
-      const stopWorkers = queues.startWorkers(times(count, (index) => names[index % names.length]!))
+      const stopWorkers = queues.startWorkers(times(count, (index) => names[index % names.length]!), count * WORKER_START_MS)
       return {
         requests: names.map((name) => () => queues.runJob(sluice, name)),
         pauseMs: JOB_PAUSE_MS,
@@ -171,19 +173,16 @@ async function burst({ world, cluster, admin, ledger }: Stage): Promise<Load> {
   }
 }
 
-/**
- * Each client publishes small messages, and all cores are slow. The clients share open connections, but not their
- * topics there, so that the library sends each message in its own request.
- */
+/** Each client publishes small messages, one to a request, and all cores are slow. The clients share open connections. */
 async function flood({ cluster, admin, ledger, queues }: Stage): Promise<Load> {
   const topics = times(FLOOD.topics, (index) => `events-${index}`)
   for (const topic of topics) await admin.createTopic(topic, { partitions: 1 })
-  const connections = times(Math.round(FLOOD.connectionsPerCore / slowdownFor(queues)), () => new Sluice(cluster.url))
+  const connections = times(Math.round(FLOOD.connectionsPerCore / slowdownFor(queues)), () => new Sluice(cluster.url, { batchMessagesMax: 1 }))
   const requests = topics.flatMap((topic) => connections.map((sluice) => () => ledger.publish(sluice, topic)))
   await Promise.all(requests.map((request) => request()))
   const speedUp = slowDown(cluster.services, queues)
   return {
-    clientsMin: connections.length / 2,
+    clientsMin: connections.length,
     delaysOthers: true,
     topics,
     connect: (count) => ({ requests: times(count, (index) => requests[index % requests.length]!) }),

@@ -1,4 +1,5 @@
 import { Sluice } from '@sluice/client'
+import { delay } from '@sluice/foundation'
 import { idOf, type Ledger } from './ledger.js'
 
 const WORKERS_PER_CLIENT = 50
@@ -29,15 +30,19 @@ export class Queues {
     await Promise.all(times(CREATIONS_IN_FLIGHT, createRest))
   }
 
-  /** Starts a worker for each name in the list. Returns a function that stops them. */
-  startWorkers(names: readonly string[]): () => Promise<void> {
+  /** Starts a worker for each name in the list, evenly over `spreadMs`. Returns a function that stops them. */
+  startWorkers(names: readonly string[], spreadMs: number): () => Promise<void> {
     const clients = times(Math.ceil(names.length / WORKERS_PER_CLIENT), () => new Sluice(this.#url))
-    const working = names.map((name, index) =>
-      clients[index % clients.length]!.work(name, { onError: () => undefined }, ({ text }) =>
-        this.#onRun.get(idOf(text))?.(),
-      ),
-    )
-    return async () => void (await Promise.all([...clients.map((client) => client.close()), ...working]))
+    const starts = names.map((_, index) => delay((index * spreadMs) / names.length))
+    const working = names.map(async (name, index) => {
+      await starts[index]
+      const client = clients[Math.floor(index / WORKERS_PER_CLIENT)]!
+      await client.work(name, { onError: () => undefined }, ({ text }) => this.#onRun.get(idOf(text))?.())
+    })
+    return async () => {
+      await Promise.all(starts)
+      await Promise.all([...clients.map((client) => client.close()), ...working])
+    }
   }
 
   /** Publishes a job, and waits until a worker has run it. */

@@ -6,13 +6,15 @@ import type { SimulatedNetwork } from '../../../simulation/network/simulated-net
 const RETRY_MS = 100
 /** Ten times the load that fits is ten seconds of work, or twenty at half of the throughput. A failover may add ten more. */
 const DRAIN_LIMIT_MS = 30_000
+/** Paced clients saturate nothing, so they leave no backlog. */
+const PACED_DRAIN_LIMIT_MS = 2000
 
 /** Sends one request of a client, and rejects if it fails. */
 export type Request = () => Promise<unknown>
 
 export interface Round {
   readonly completedCount: number
-  /** The requests that had not ended `DRAIN_LIMIT_MS` after the load. */
+  /** The requests that had not ended in time after the load. */
   readonly stuckCount: number
   readonly errors: readonly unknown[]
   /** Completed requests per second, until the last request has ended. */
@@ -40,7 +42,7 @@ export async function runRound(clients: readonly Request[], offerMs: number, pau
       }
     stuckCount--
   }
-  await endedWithin(clients.map(loop), offerMs + DRAIN_LIMIT_MS)
+  await endedWithin(clients.map(loop), offerMs + (pauseMs > 0 ? PACED_DRAIN_LIMIT_MS : DRAIN_LIMIT_MS))
   const durationMs = performance.now() - startMs
   return {
     completedCount: latencies.length,
@@ -53,9 +55,10 @@ export async function runRound(clients: readonly Request[], offerMs: number, pau
   }
 }
 
-export function describeRound({ completedCount, durationMs, throughput, medianMs, slowestMs, errors }: Round): string {
+export function describeRound({ completedCount, durationMs, throughput, medianMs, slowestMs, stuckCount, errors }: Round): string {
   const failures = errors.length === 0 ? '' : `, ${errors.length} failed (${messageOf(errors[0])})`
-  return `${completedCount} requests in ${(durationMs / 1000).toFixed(1)} s, ${throughput.toFixed(1)} per second, median ${medianMs.toFixed(0)} ms, slowest ${slowestMs.toFixed(0)} ms${failures}`
+  const stuck = stuckCount === 0 ? '' : `, ${stuckCount} stuck`
+  return `${completedCount} requests in ${(durationMs / 1000).toFixed(1)} s, ${throughput.toFixed(1)} per second, median ${medianMs.toFixed(0)} ms, slowest ${slowestMs.toFixed(0)} ms${stuck}${failures}`
 }
 
 export interface Traffic {
@@ -71,4 +74,8 @@ export function countTraffic(network: SimulatedNetwork): Readonly<Traffic> {
     traffic.bytes += bytes.length
   }
   return traffic
+}
+
+export function trafficSince(before: Readonly<Traffic>, now: Readonly<Traffic>): Traffic {
+  return { frames: now.frames - before.frames, bytes: now.bytes - before.bytes }
 }

@@ -4,23 +4,26 @@ import type { Violation } from '../../../workload/history.js'
 import { shuffled } from '../../chaos/schedule.js'
 import type { Scenario } from '../../simulate/scenario.js'
 import { checkExits, startCluster } from '../cluster-scenario.js'
-import { checkOverload, checkRecovery, fits, type Measurement, OVERLOAD_FACTOR } from './checks.js'
+import { checkOverload, checkRecovery, fits, IDLE_PERIOD_MS, type Measurement, OVERLOAD_FACTOR } from './checks.js'
 import { awaitCalm, readLeaders } from './leaders.js'
 import { Ledger } from './ledger.js'
 import { type Load, LOADS, parseLoads, type Stage } from './loads.js'
 import { Queues } from './queues.js'
-import { countTraffic, describeRound, type Round, runRound, type Traffic } from './round.js'
+import { countTraffic, describeRound, type Round, runRound, type Traffic, trafficSince } from './round.js'
 
 export const DEFAULT_PARTITIONS = 2000
 const STEP_MS = 2000
-/** The requests in flight then take about as long again. */
+/** The requests in flight then take up to ten more seconds. */
 const OVERLOAD_MS = 5000
 const CALM_LIMIT_MS = 60_000
+/** A burst of periodic work can slow one short round down. */
+const RECOVERY_ROUNDS = 2
 const QUIET_TOPIC = 'quiet'
 const QUIET_PAUSE_MS = 100
 
 interface Rig extends Stage {
   readonly traffic: Readonly<Traffic>
+  readonly idle: Readonly<Traffic>
   readonly say: (text: string) => void
 }
 
@@ -37,8 +40,12 @@ export const overload: Scenario = async (world, context) => {
   await admin.createTopic(QUIET_TOPIC, { partitions: cluster.brokers.length })
   await queues.create(admin)
   console.log('DEBUG created', performance.now(), process.cpuUsage().user / 1e6, world.events)
-  queues.startWorkers(queues.names)
-  await delay(STEP_MS)
+  queues.startWorkers(queues.names, IDLE_PERIOD_MS)
+  await delay(IDLE_PERIOD_MS)
+  const before = { ...traffic }
+  await delay(IDLE_PERIOD_MS)
+  const idle = trafficSince(before, traffic)
+  console.log('DEBUG idle', idle)
   console.log('DEBUG ran', performance.now(), process.cpuUsage().user / 1e6, world.events)
   for (const service of cluster.services) service.limitCpu(1)
 
@@ -48,7 +55,7 @@ export const overload: Scenario = async (world, context) => {
   for (; episodes < context.episodes && (violations.length === 0 || process.env['DEBUG_ALL']); episodes++) {
     const name = names[episodes % names.length]!
     const say = (text: string): void => { context.say(`${name}: ${text}`); console.log('DEBUG', (performance.now()/1000).toFixed(0), name, text) }
-    const found = await runEpisode({ world, cluster, admin, ledger, queues, traffic, say }, name)
+    const found = await runEpisode({ world, cluster, admin, ledger, queues, traffic, idle, say }, name)
     console.log('DEBUG', found)
     violations.push(
       ...found.map(({ check, detail }) => ({ check, detail: `${name}: ${detail}` })),
@@ -74,7 +81,7 @@ async function runEpisode(rig: Rig, name: string): Promise<readonly Violation[]>
   violations.push(...(await recover(rig, load, fitting)), ...(load.violations ?? []))
   await load.release?.()
   violations.push(...(await ledger.check(cluster.brokers)))
-  if (violations.length === 0) for (const topic of load.topics ?? []) await admin.deleteTopic(topic)
+  if (violations.length === 0) for (const topic of load.topics ?? []) await admin.request('DELETE', `/topics/${topic}`)
   return violations
 }
 
@@ -103,7 +110,7 @@ async function offerOverload(
   const electionCount = (await readLeaders(brokers)).termSum - before.termSum
   const lostLeaderCount = [...before.brokers.values()].filter((broker) => broker === load.victim).length
   rig.say(`${electionCount} elections for ${lostLeaderCount} lost leaders`)
-  return checkOverload({ ...usual, measured, bystander, electionCount, lostLeaderCount })
+  return checkOverload({ ...usual, measured, bystander, idle: rig.idle, electionCount, lostLeaderCount })
 }
 
 async function publishQuietly({ admin, ledger, say }: Rig): Promise<Round> {
@@ -119,7 +126,10 @@ async function recover(rig: Rig, load: Load, fitting: Measurement): Promise<read
   await cluster.untilReady()
   if (!(await awaitCalm(cluster.brokers, CALM_LIMIT_MS)))
     return [{ check: 'no-recovery', detail: `the leaders have not settled ${CALM_LIMIT_MS} ms after the load` }]
-  return checkRecovery(fitting, await measure(rig, load, fitting.clientCount, STEP_MS))
+  for (let round = 1; ; round++) {
+    const violations = checkRecovery(fitting, await measure(rig, load, fitting.clientCount, STEP_MS))
+    if (violations.length === 0 || round === RECOVERY_ROUNDS) return violations
+  }
 }
 
 async function measure({ traffic, say, cluster }: Rig, load: Load, clientCount: number, offerMs: number): Promise<Measurement> {
@@ -129,9 +139,8 @@ async function measure({ traffic, say, cluster }: Rig, load: Load, clientCount: 
   const round = await runRound(clients.requests, offerMs, clients.pauseMs)
   if (round.stuckCount === 0) await clients.close?.()
   const requestCount = round.completedCount + (clients.workerCount ?? 0)
-  const frames = (traffic.frames - before.frames) / requestCount
-  const bytes = (traffic.bytes - before.bytes) / requestCount
-  say(`${clientCount} clients: ${describeRound(round)}; ${frames.toFixed(1)} frames and ${bytes.toFixed(0)} bytes each`)
+  const used = trafficSince(before, traffic)
+  say(`${clientCount} clients: ${describeRound(round)}; ${used.frames} frames, ${used.bytes} bytes`)
   say(`DEBUG real ${(process.cpuUsage().user / 1e6).toFixed(1)}+${(process.cpuUsage().system / 1e6).toFixed(1)} rss ${(process.memoryUsage.rss() / 1e6).toFixed(0)} busy ${cluster.services.map((s, i) => ((s.process.cpu!.usedMs - DEBUG[i]!) / round.durationMs).toFixed(2)).join(' ')}`)
-  return { ...round, clientCount, workPerRequest: { frames, bytes } }
+  return { ...round, clientCount, requestCount, traffic: used }
 }

@@ -162,22 +162,29 @@ export const SUITES: readonly Suite[] = [
     title: 'Overload',
     folders: ['drills/scenarios/overload'],
     invariants: [
-      { checks: ['nothing-fits'], invariant: 'The smallest load has no failure, and a median latency of at most a second.' },
+      {
+        checks: ['nothing-fits'],
+        invariant: 'The smallest load has no failure, and a median latency of at most a second.',
+      },
       {
         checks: ['throughput-collapsed'],
-        invariant: 'With ten times the clients that fit, the throughput of successful requests stays above half of its peak.',
+        invariant:
+          'With ten times the clients that fit, the throughput of successful requests stays above half of its peak.',
       },
       {
         checks: ['work-multiplied'],
-        invariant: 'A successful request then takes at most twice the frames and bytes that it takes at the load that fits.',
+        invariant:
+          'A successful request then takes at most twice the frames and bytes that it takes at the load that fits, apart from the traffic of an idle cluster.',
       },
       {
         checks: ['needless-elections'],
-        invariant: 'Load causes no election. A killed broker causes at most two for each partition that it has led.',
+        invariant:
+          'Load causes no election. A killed broker causes at most two for each partition that it has led.',
       },
       {
         checks: ['bystander-delayed'],
-        invariant: 'Unless the load saturates a core, every small publish to another topic succeeds within a second.',
+        invariant:
+          'Unless the load saturates a core, every small publish to another topic succeeds within a second.',
       },
       {
         checks: ['request-stuck', 'no-recovery'],
@@ -186,7 +193,8 @@ export const SUITES: readonly Suite[] = [
       },
       {
         checks: ['message-lost', 'message-duplicated'],
-        invariant: 'Every broker stores each acknowledged message once, and no reader receives a leased message twice.',
+        invariant:
+          'Every broker stores each acknowledged message once, and no reader receives a leased message twice.',
       },
     ],
   },

@@ -94,7 +94,9 @@ async function run(flags: Flags): Promise<number> {
   if (flags.featureLevel !== undefined && flags.scenario !== 'chaos')
     simulateCommand.error('error: only the scenario chaos takes a feature level; remove --feature-level')
   if (flags.partitions !== undefined && flags.scenario !== 'overload')
-    simulateCommand.error('error: only the scenario overload takes a number of partitions; remove --partitions')
+    simulateCommand.error(
+      'error: only the scenario overload takes a number of partitions; remove --partitions',
+    )
   const known = FEATURES[flags.scenario] ?? []
   if (flags.features !== undefined && known.length === 0)
     simulateCommand.error('error: only the scenarios swarm and queues have features; remove --features')

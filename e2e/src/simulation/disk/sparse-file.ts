@@ -46,7 +46,8 @@ export class SparseFile {
     this.#dataEnd = Math.max(this.#dataEnd, end)
     const [first, last] = [sectorOf(position), sectorOf(end - 1)]
     const extent = { position: first * SECTOR_BYTES, bytes: Buffer.alloc((last - first + 1) * SECTOR_BYTES) }
-    for (const sector of [first, last]) this.#contentOf(sector)?.copy(extent.bytes, (sector - first) * SECTOR_BYTES)
+    for (const sector of [first, last])
+      this.#contentOf(sector)?.copy(extent.bytes, (sector - first) * SECTOR_BYTES)
     extent.bytes.set(bytes, position - extent.position)
     for (let sector = first; sector <= last; sector++) {
       this.#cached.set(sector, extent)
@@ -110,7 +111,11 @@ export class SparseFile {
     for (const sector of this.#cached.keys()) {
       const keptBytes = Math.min(SECTOR_BYTES, this.#sizeBytes - sector * SECTOR_BYTES)
       if (keptBytes <= 0) this.#cached.delete(sector)
-      else if (keptBytes < SECTOR_BYTES) this.#cached.set(sector, { position: sector * SECTOR_BYTES, bytes: Buffer.from(this.#contentOf(sector)!).fill(0, keptBytes) })
+      else if (keptBytes < SECTOR_BYTES)
+        this.#cached.set(sector, {
+          position: sector * SECTOR_BYTES,
+          bytes: Buffer.from(this.#contentOf(sector)!).fill(0, keptBytes),
+        })
       this.#dataEnd = Math.max(this.#dataEnd, sector * SECTOR_BYTES + keptBytes)
     }
   }

@@ -73,7 +73,11 @@ export function checkOverload(overload: Overload): Violation[] {
 }
 
 export function checkRecovery(before: Round, after: Round): Violation[] {
-  if (after.errors.length + after.stuckCount === 0 && after.throughput >= RECOVERED_SHARE_MIN * before.throughput) return []
+  if (
+    after.errors.length + after.stuckCount === 0 &&
+    after.throughput >= RECOVERED_SHARE_MIN * before.throughput
+  )
+    return []
   const detail = `the load that fitted has ${describeRound(after)}; it had ${before.throughput.toFixed(1)} per second`
   return [{ check: 'no-recovery', detail }]
 }

@@ -50,6 +50,8 @@ function checkDatabase({ name, database }: SimulatedBroker, acknowledged: readon
     { check: 'message-lost', found: lost, what: 'lacks' },
     { check: 'message-duplicated', found: repeated, what: 'has duplicates of' },
   ].flatMap(({ check, found, what }) =>
-    found.length === 0 ? [] : { check, detail: `${name} ${what} ${found.length} messages, such as ${found[0]}` },
+    found.length === 0
+      ? []
+      : { check, detail: `${name} ${what} ${found.length} messages, such as ${found[0]}` },
   )
 }

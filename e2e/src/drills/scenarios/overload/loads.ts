@@ -83,7 +83,10 @@ function waiters({ cluster, queues }: Stage): Load {
     clientsMax: CROWD,
     connect(count) {
       const sluice = new Sluice(cluster.url)
-      const stopWorkers = queues.startWorkers(times(count, (index) => names[index % names.length]!), count * WORKER_START_MS)
+      const stopWorkers = queues.startWorkers(
+        times(count, (index) => names[index % names.length]!),
+        count * WORKER_START_MS,
+      )
       return {
         requests: names.map((name) => () => queues.runJob(sluice, name)),
         pauseMs: JOB_PAUSE_MS,
@@ -113,7 +116,10 @@ async function reads({ world, cluster, admin, ledger }: Stage): Promise<Load> {
     return async () => {
       // No lease expires, so no message may arrive twice.
       const options = { ack: 'each', start: 'earliest', lease_ms: 3_600_000 }
-      consumer ??= await post<typeof consumer>('/consumer/register', { group: `reader-${groupCount++}`, ...options })
+      consumer ??= await post<typeof consumer>('/consumer/register', {
+        group: `reader-${groupCount++}`,
+        ...options,
+      })
       for (let left = DOCUMENT.perRead; left > 0;) {
         const { messages } = await post<{ messages: readonly { offset: number }[] }>('/consumer/consume', {
           consumer_id: consumer!.consumer_id,
@@ -122,7 +128,10 @@ async function reads({ world, cluster, admin, ledger }: Stage): Promise<Load> {
         })
         for (const { offset } of messages) {
           if (offsets.has(offset))
-            violations[0] ??= { check: 'message-duplicated', detail: `a reader received offset ${offset} twice` }
+            violations[0] ??= {
+              check: 'message-duplicated',
+              detail: `a reader received offset ${offset} twice`,
+            }
           offsets.add(offset)
         }
         if (messages.length === 0 || offsets.size === DOCUMENT.count) {
@@ -140,7 +149,11 @@ async function reads({ world, cluster, admin, ledger }: Stage): Promise<Load> {
     topics: [topic],
     violations,
     connect: (count) => ({ requests: times(count, reader) }),
-    release: world.network.limitBandwidth(namesOf(cluster.brokers), namesOf(cluster.readManagers), READ_MEGABITS),
+    release: world.network.limitBandwidth(
+      namesOf(cluster.brokers),
+      namesOf(cluster.readManagers),
+      READ_MEGABITS,
+    ),
   }
 }
 
@@ -154,7 +167,9 @@ async function burst({ world, cluster, admin, ledger }: Stage): Promise<Load> {
   const leader = leaders.get(`${pick(world.random, topics)}.1`)
   const led = topics.filter((topic) => leaders.get(`${topic}.1`) === leader)
   const heals = brokers.flatMap((from) =>
-    brokers.flatMap((to) => (from === to ? [] : world.network.limitBandwidth([from.name], [to.name], BURST.megabits))),
+    brokers.flatMap((to) =>
+      from === to ? [] : world.network.limitBandwidth([from.name], [to.name], BURST.megabits),
+    ),
   )
   let sentCount = 0
   return {
@@ -163,7 +178,9 @@ async function burst({ world, cluster, admin, ledger }: Stage): Promise<Load> {
     connect(count) {
       const clients = times(count, () => new Sluice(cluster.url))
       return {
-        requests: clients.map((sluice) => () => ledger.publish(sluice, led[sentCount++ % led.length]!, BURST)),
+        requests: clients.map(
+          (sluice) => () => ledger.publish(sluice, led[sentCount++ % led.length]!, BURST),
+        ),
         close: () => Promise.all(clients.map((sluice) => sluice.close())),
       }
     },
@@ -177,7 +194,10 @@ async function burst({ world, cluster, admin, ledger }: Stage): Promise<Load> {
 async function flood({ cluster, admin, ledger, queues }: Stage): Promise<Load> {
   const topics = times(FLOOD.topics, (index) => `events-${index}`)
   for (const topic of topics) await admin.createTopic(topic, { partitions: 1 })
-  const connections = times(Math.round(FLOOD.connectionsPerCore / slowdownFor(queues)), () => new Sluice(cluster.url, { batchMessagesMax: 1 }))
+  const connections = times(
+    Math.round(FLOOD.connectionsPerCore / slowdownFor(queues)),
+    () => new Sluice(cluster.url, { batchMessagesMax: 1 }),
+  )
   const requests = topics.flatMap((topic) => connections.map((sluice) => () => ledger.publish(sluice, topic)))
   await Promise.all(requests.map((request) => request()))
   const speedUp = slowDown(cluster.services, queues)
@@ -204,7 +224,8 @@ function failover({ world, cluster, queues }: Stage): Load {
     victim: pick(world.random, cluster.brokers),
     connect(count) {
       const sluice = new Sluice(cluster.url)
-      const request = (): Promise<void> => queues.runJob(sluice, queues.names[sentCount++ % queues.names.length]!)
+      const request = (): Promise<void> =>
+        queues.runJob(sluice, queues.names[sentCount++ % queues.names.length]!)
       return { requests: times(count, () => request), close: () => sluice.close() }
     },
     release: slowDown(cluster.brokers, queues),

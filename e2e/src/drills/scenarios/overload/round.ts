@@ -55,7 +55,15 @@ export async function runRound(clients: readonly Request[], offerMs: number, pau
   }
 }
 
-export function describeRound({ completedCount, durationMs, throughput, medianMs, slowestMs, stuckCount, errors }: Round): string {
+export function describeRound({
+  completedCount,
+  durationMs,
+  throughput,
+  medianMs,
+  slowestMs,
+  stuckCount,
+  errors,
+}: Round): string {
   const failures = errors.length === 0 ? '' : `, ${errors.length} failed (${messageOf(errors[0])})`
   const stuck = stuckCount === 0 ? '' : `, ${stuckCount} stuck`
   return `${completedCount} requests in ${(durationMs / 1000).toFixed(1)} s, ${throughput.toFixed(1)} per second, median ${medianMs.toFixed(0)} ms, slowest ${slowestMs.toFixed(0)} ms${stuck}${failures}`

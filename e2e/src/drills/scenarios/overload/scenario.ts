@@ -4,7 +4,14 @@ import type { Violation } from '../../../workload/history.js'
 import { shuffled } from '../../chaos/schedule.js'
 import type { Scenario } from '../../simulate/scenario.js'
 import { checkExits, startCluster } from '../cluster-scenario.js'
-import { checkOverload, checkRecovery, fits, IDLE_PERIOD_MS, type Measurement, OVERLOAD_FACTOR } from './checks.js'
+import {
+  checkOverload,
+  checkRecovery,
+  fits,
+  IDLE_PERIOD_MS,
+  type Measurement,
+  OVERLOAD_FACTOR,
+} from './checks.js'
 import { awaitCalm, readLeaders } from './leaders.js'
 import { Ledger } from './ledger.js'
 import { type Load, LOADS, parseLoads, type Stage } from './loads.js'
@@ -39,24 +46,20 @@ export const overload: Scenario = async (world, context) => {
   const queues = new Queues(cluster.url, ledger, context.partitions ?? DEFAULT_PARTITIONS)
   await admin.createTopic(QUIET_TOPIC, { partitions: cluster.brokers.length })
   await queues.create(admin)
-  console.log('DEBUG created', performance.now(), process.cpuUsage().user / 1e6, world.events)
   queues.startWorkers(queues.names, IDLE_PERIOD_MS)
   await delay(IDLE_PERIOD_MS)
   const before = { ...traffic }
   await delay(IDLE_PERIOD_MS)
   const idle = trafficSince(before, traffic)
-  console.log('DEBUG idle', idle)
-  console.log('DEBUG ran', performance.now(), process.cpuUsage().user / 1e6, world.events)
   for (const service of cluster.services) service.limitCpu(1)
 
-  const names = process.env['DEBUG_ALL'] ? parseLoads(context.faults) : shuffled(parseLoads(context.faults), world.random)
+  const names = shuffled(parseLoads(context.faults), world.random)
   const violations: Violation[] = []
   let episodes = 0
-  for (; episodes < context.episodes && (violations.length === 0 || process.env['DEBUG_ALL']); episodes++) {
+  for (; episodes < context.episodes && violations.length === 0; episodes++) {
     const name = names[episodes % names.length]!
-    const say = (text: string): void => { context.say(`${name}: ${text}`); console.log('DEBUG', (performance.now()/1000).toFixed(0), name, text) }
+    const say = (text: string): void => context.say(`${name}: ${text}`)
     const found = await runEpisode({ world, cluster, admin, ledger, queues, traffic, idle, say }, name)
-    console.log('DEBUG', found)
     violations.push(
       ...found.map(({ check, detail }) => ({ check, detail: `${name}: ${detail}` })),
       ...cluster.inconsistencies(),
@@ -73,15 +76,17 @@ async function runEpisode(rig: Rig, name: string): Promise<readonly Violation[]>
   const steps = await findFit(rig, load)
   const fitting = steps.findLast(fits)
   if (fitting === undefined)
-    return [{ check: 'nothing-fits', detail: `${steps[0]!.clientCount} clients had ${describeRound(steps[0]!)}` }]
+    return [
+      { check: 'nothing-fits', detail: `${steps[0]!.clientCount} clients had ${describeRound(steps[0]!)}` },
+    ]
   const peakThroughput = Math.max(...steps.map(({ throughput }) => throughput))
   const violations = await offerOverload(rig, load, { fitting, peakThroughput })
-  if (violations.length > 0 && process.env['DEBUG_ALL']) { load.release?.(); await delay(3000) }
   if (violations.length > 0) return violations
   violations.push(...(await recover(rig, load, fitting)), ...(load.violations ?? []))
   await load.release?.()
   violations.push(...(await ledger.check(cluster.brokers)))
-  if (violations.length === 0) for (const topic of load.topics ?? []) await admin.request('DELETE', `/topics/${topic}`)
+  if (violations.length === 0)
+    for (const topic of load.topics ?? []) await admin.request('DELETE', `/topics/${topic}`)
   return violations
 }
 
@@ -125,22 +130,27 @@ async function recover(rig: Rig, load: Load, fitting: Measurement): Promise<read
   load.victim?.start()
   await cluster.untilReady()
   if (!(await awaitCalm(cluster.brokers, CALM_LIMIT_MS)))
-    return [{ check: 'no-recovery', detail: `the leaders have not settled ${CALM_LIMIT_MS} ms after the load` }]
+    return [
+      { check: 'no-recovery', detail: `the leaders have not settled ${CALM_LIMIT_MS} ms after the load` },
+    ]
   for (let round = 1; ; round++) {
     const violations = checkRecovery(fitting, await measure(rig, load, fitting.clientCount, STEP_MS))
     if (violations.length === 0 || round === RECOVERY_ROUNDS) return violations
   }
 }
 
-async function measure({ traffic, say, cluster }: Rig, load: Load, clientCount: number, offerMs: number): Promise<Measurement> {
+async function measure(
+  { traffic, say }: Rig,
+  load: Load,
+  clientCount: number,
+  offerMs: number,
+): Promise<Measurement> {
   const before = { ...traffic }
-  const DEBUG = cluster.services.map((s) => s.process.cpu!.usedMs)
   const clients = load.connect(clientCount)
   const round = await runRound(clients.requests, offerMs, clients.pauseMs)
   if (round.stuckCount === 0) await clients.close?.()
   const requestCount = round.completedCount + (clients.workerCount ?? 0)
   const used = trafficSince(before, traffic)
   say(`${clientCount} clients: ${describeRound(round)}; ${used.frames} frames, ${used.bytes} bytes`)
-  say(`DEBUG real ${(process.cpuUsage().user / 1e6).toFixed(1)}+${(process.cpuUsage().system / 1e6).toFixed(1)} rss ${(process.memoryUsage.rss() / 1e6).toFixed(0)} busy ${cluster.services.map((s, i) => ((s.process.cpu!.usedMs - DEBUG[i]!) / round.durationMs).toFixed(2)).join(' ')}`)
   return { ...round, clientCount, requestCount, traffic: used }
 }

@@ -5,19 +5,19 @@ const FOLDER = new URL('../../docs/internals/adr/', import.meta.url)
 
 /** The numbers of each subject's ADRs. Every ADR belongs to exactly one subject. */
 const SUBJECTS = {
-  'Raft and replication': [1, 5, 6, 9, 13, 47, 49],
+  'Raft and replication': [1, 5, 6, 9, 13, 47, 49, 96],
   'Cluster and metadata': [4, 11, 16, 20, 34, 39, 51, 85, 92],
-  'Processes and connections': [2, 18, 22, 27, 67, 94, 95],
+  'Processes and connections': [2, 18, 22, 27, 67, 94, 95, 97, 100],
   'Publishing and deduplication': [10, 12, 17, 38],
-  'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86, 90, 91, 93],
+  'Consumers and workers': [3, 23, 25, 28, 37, 54, 64, 65, 73, 86, 90, 91, 93, 99],
   'Jobs and delayed messages': [29, 36, 52, 55, 72, 77, 82, 83, 84, 88],
   'Dead letters': [21, 24, 33, 56, 78, 80, 81, 89],
   'Outbox and inbox': [30, 68],
   Kafka: [31, 42, 43, 58, 59, 61, 63, 76, 87],
   Storage: [8, 19, 35, 40],
   'Damaged data': [48, 69, 70, 71],
-  'Failures, recovery and backups': [14, 32, 44, 45, 46, 60],
-  Performance: [26, 66, 74, 75, 79],
+  'Failures, recovery and backups': [14, 32, 44, 45, 46, 60, 98],
+  Performance: [26, 66, 74, 75, 79, 103],
   'Testing and upgrades': [7, 15, 41, 102],
 }
 

@@ -4,7 +4,9 @@ import { LIMITS } from '../../libs/broker/dist/limits/catalogue.js'
 import { maximumOf } from '../../libs/broker/dist/limits/limit.js'
 import { DEFAULT_SETTINGS } from '../../libs/metadata/dist/index.js'
 import { KAFKA_BUDGETS } from './limits/kafka-budgets.js'
+import { PROCESS_LIMITS } from './limits/process-limits.js'
 import { QUEUED_REQUESTS } from './limits/queued-requests.js'
+import { RESPONSE_BUDGETS } from './limits/response-budgets.js'
 
 const DEFAULTS = {
   config: readBrokerConfig({ BROKER_DATA_DIR: '.', BROKER_DATABASE_URL: 'postgres://localhost/sluice' }),
@@ -47,7 +49,14 @@ export default async function generate() {
     ].join('\n'),
   )
   return {
-    'docs/reference/limits.md': [INTRODUCTION, ...sections, QUEUED_REQUESTS, ...KAFKA_BUDGETS].join('\n\n'),
+    'docs/reference/limits.md': [
+      INTRODUCTION,
+      ...sections,
+      PROCESS_LIMITS,
+      QUEUED_REQUESTS,
+      RESPONSE_BUDGETS,
+      ...KAFKA_BUDGETS,
+    ].join('\n\n'),
   }
 }
 

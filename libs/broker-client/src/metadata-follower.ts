@@ -7,6 +7,7 @@ import {
   type Random,
   SharedRun,
   toError,
+  toFullSecond,
   TurnoverList,
 } from '@sluice/foundation'
 import {
@@ -26,6 +27,7 @@ import { addressIn, addressText, type BrokerAddress } from './broker-address.js'
 import type { BrokerLinks } from './broker-links.js'
 import { GroupLeader, type LeaderOptions } from './group-leader.js'
 import { checkLevel } from './level-check.js'
+import { RetryBudget } from './retry-budget.js'
 import { VersionWaiters } from './version-waiters.js'
 
 /** How long a broker holds a long poll. */
@@ -116,7 +118,8 @@ export class MetadataFollower {
           this.#state.brokers().filter(({ id }) => this.#state.healthCheck('broker', id)?.status !== 'dead'),
         addressOf: (brokerId) => addressIn(this.#state, brokerId),
       },
-      parts,
+      // Requests for partitions must not use up the budget for the metadata, on which many of them depend.
+      { ...parts, retries: new RetryBudget(parts.random) },
     )
   }
 
@@ -327,7 +330,7 @@ export class MetadataFollower {
     const { waiting } = this.#waiters
     const question = {
       from: this.#version,
-      waitMs: waiting ? FOLLOW_HASTE_MS : FOLLOW_WAIT_MS,
+      waitMs: waiting ? FOLLOW_HASTE_MS : toFullSecond(FOLLOW_WAIT_MS),
       gatherMs: waiting ? 0 : FOLLOW_GATHER_MS,
       readsChunks: true,
     }

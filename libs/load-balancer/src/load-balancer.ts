@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net'
 import { AttemptClock } from '@sluice/contracts'
-import { ByteBudget, type Clock, Closers, delay } from '@sluice/foundation'
+import { type Clock, Closers, delay } from '@sluice/foundation'
 import {
   ADMISSION_LIMITS,
   BrowserGuard,
@@ -15,6 +15,7 @@ import {
   secureService,
   type Service,
   type Tracing,
+  UnsentResponses,
 } from '@sluice/service'
 import type { Logger } from 'pino'
 import { gzipIfAccepted, identity } from './forwarding/response-encoding.js'
@@ -23,6 +24,7 @@ import { ClientAccess } from './managers/client-access.js'
 import { describeClocks } from './managers/clocks.js'
 import type { LoadBalancerConfig } from './config.js'
 import { ClientConnections } from './connection/client-connections.js'
+import { BodyBudget } from './forwarding/body-budget.js'
 import { Forwarder } from './forwarding/forwarder.js'
 import { buildHttp } from './http/http.js'
 import type { ManagerGroup } from './managers/manager-group.js'
@@ -73,6 +75,14 @@ export async function startLoadBalancer(
     closers.add('undelivered responses', () => undelivered.close())
     const confirmations = new Confirmations(confirmThrough(readManagers), logger)
     closers.add('confirmations', () => confirmations.close())
+    const unsent = new UnsentResponses((bytes) => {
+      for (const manager of readManagers.managers) manager.relay({ isBulk: false })?.tellUnsent(bytes)
+    })
+    metrics.gauge(
+      'sluice_unsent_response_bytes',
+      'Size of the large responses that clients have not received yet',
+      () => unsent.bytes,
+    )
     const identities = new RequestIdentities({ requestIds, requestIdRepeats })
     const encode = config.gzip ? gzipIfAccepted : identity
     const streams = new StreamForwarder()
@@ -82,12 +92,13 @@ export async function startLoadBalancer(
       identities,
       undelivered,
       confirmations,
+      unsent,
       encode,
       requests: metrics.requests,
       tracing,
     })
     const access = new ClientAccess([writeManagers, readManagers], clock)
-    const budget = new ByteBudget(config.bodiesBytesMax)
+    const budget = new BodyBudget(config.bodiesBytesMax)
     const connections = new ClientConnections({
       forwarder,
       managers: { write: writeManagers, read: readManagers },
@@ -95,6 +106,7 @@ export async function startLoadBalancer(
       budget,
       undelivered,
       confirmations,
+      unsent,
       requestIds,
       requests: metrics.requests,
       bodyBytesMax: config.bodyBytesMax,

@@ -3,10 +3,11 @@ import type { IncomingMessage } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterEach, beforeEach, expect, test } from '@jest/globals'
 import type { ServerFrame } from '@sluice/contracts'
-import { ByteBudget } from '@sluice/foundation'
 import { eventually, ManualClock } from '@sluice/foundation/testing'
+import { UnsentResponses } from '@sluice/service'
 import { WebSocket, WebSocketServer } from 'ws'
 import { ClientSocket } from '../src/connection/client-socket.js'
+import { BodyBudget } from '../src/forwarding/body-budget.js'
 
 const MIB = 1024 * 1024
 const PART = Buffer.alloc(200_000)
@@ -16,22 +17,26 @@ let client: WebSocket
 /** The load balancer's end of the connection. */
 let accepted: WebSocket
 let socket: ClientSocket
-let budget: ByteBudget
+let budget: BodyBudget
 let clock: ManualClock
 let unsent: number[]
+let responses: UnsentResponses
 
 beforeEach(async () => {
   server = new WebSocketServer({ host: '127.0.0.1', port: 0 })
   await once(server, 'listening')
-  budget = new ByteBudget(MIB)
+  budget = new BodyBudget(MIB)
   clock = new ManualClock()
-  unsent = []
+  // An earlier test's connection may still report to its own list.
+  const reported: number[] = (unsent = [])
+  responses = new UnsentResponses()
   server.once('connection', (webSocket, request: IncomingMessage) => {
     accepted = webSocket
     socket = new ClientSocket(webSocket, request.socket, {
       budget,
+      unsent: responses,
       clock,
-      onUnsent: (id) => void unsent.push(id),
+      onUnsent: (id) => void reported.push(id),
     })
   })
   client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)
@@ -44,7 +49,7 @@ afterEach(() => {
   server.close()
 })
 
-const isBudgetFree = (): boolean => budget.hasRoom(MIB)
+const isBudgetFree = (): boolean => budget.usedBytes === 0
 
 function response(id: number, sizeBytes = 0): ServerFrame {
   return { kind: 'response', id, status: 200, retryAfterSeconds: 0, body: Buffer.alloc(sizeBytes) }
@@ -118,6 +123,15 @@ test('a client that never completes a large message is disconnected, although it
   expect(socket.isOpen).toBe(false)
 })
 
+test('a client stays connected for as long as its large message keeps arriving', async () => {
+  for (let count = 1; count <= 8; count++) {
+    client.send(Buffer.alloc(100_000), { fin: false })
+    await eventually(() => expect(budget.usedBytes).toBeGreaterThanOrEqual(count * 100_000))
+    socket.ping()
+  }
+  expect(socket.isOpen).toBe(true)
+})
+
 test('a client receives pongs while its message arrives slowly', async () => {
   let pongCount = 0
   client.on('pong', () => pongCount++)
@@ -130,10 +144,32 @@ test('a client receives pongs while its message arrives slowly', async () => {
 
 test('no requests are read from a client that does not read its responses, until it does', async () => {
   client.pause()
-  for (let id = 0; id < 64 && !accepted.isPaused; id++) socket.send(response(id, MIB))
+  for (let id = 0; id < 1024 && !accepted.isPaused; id++) socket.send(response(id, 60_000))
   expect(accepted.isPaused).toBe(true)
   client.resume()
   await eventually(() => expect(accepted.isPaused).toBe(false), 60_000)
+})
+
+test('a small response overtakes the large ones that wait, and requests are still read meanwhile', async () => {
+  client.pause()
+  for (let id = 1; id <= 40; id++) socket.send(response(id, 8 * MIB))
+  socket.send(response(99))
+  expect([socket.isOpen, accepted.isPaused]).toEqual([true, false])
+  expect(responses.bytes).toBeGreaterThan(320 * MIB)
+  const sizes: number[] = []
+  client.on('message', ({ length }: Buffer) => sizes.push(length))
+  client.resume()
+  await eventually(() => expect(sizes).toContain(15), 60_000)
+  expect(sizes.indexOf(15)).toBeLessThan(4)
+})
+
+test('the large responses that a closed connection has not sent are reported, and free their bytes', async () => {
+  socket.send(response(1, 100_000))
+  await once(client, 'message')
+  client.pause()
+  for (const id of [2, 3, 4]) socket.send(response(id, 64 * MIB))
+  accepted.terminate()
+  await eventually(() => expect([unsent, responses.bytes]).toEqual([[2, 3, 4], 0]))
 })
 
 test.each([

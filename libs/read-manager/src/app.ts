@@ -17,6 +17,7 @@ import { DeliveryCounts } from './consume/delivery-counts.js'
 import { LongPoll } from './consume/long-poll.js'
 import { confirmInPartitions } from './consume/partition-confirmations.js'
 import { PartitionWatch } from './consume/partition-watch.js'
+import { withinSlots } from './consume/poll-slots.js'
 import { relayedConsume } from './relayed-consume.js'
 import { Requeues } from './consume/requeues.js'
 import { ServedPartitions } from './consume/served-partitions.js'
@@ -42,6 +43,8 @@ import { MemberPartitions } from './leases/member-partitions.js'
 import { MessageSettlement } from './leases/message-settlement.js'
 import { PushWaits } from './modes/push-waits.js'
 import { Redrive } from './redrive/redrive.js'
+import { watchOutlets } from './responses/http-responses.js'
+import { ResponseBudget } from './responses/response-budget.js'
 import { addRoutes } from './routes.js'
 import { ClusterStats } from './stats/cluster-stats.js'
 import { describeHealth } from './stats/describe-health.js'
@@ -68,11 +71,12 @@ export function startReadManager(
 
 function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole {
   const { clock, random, logger, closers, time, metrics, cluster, access, processes } = parts
-  const { metadata, partitions, leaseClient, activity } = cluster
-  const watch = new PartitionWatch(partitions, leaseClient)
+  const { metadata, partitions, leaseClient, activity, retries } = cluster
+  const polling = withinSlots(cluster)
+  const watch = new PartitionWatch({ partitions: polling, leaseClient: polling, retries })
   closers.add('partition watch', () => watch.close())
   const attemptClock = new AttemptClock(clock)
-  const requeues = new Requeues({ partitions, attemptClock, clock, logger })
+  const requeues = new Requeues({ partitions, retries, attemptClock, clock, logger })
   closers.add('requeues', () => requeues.close())
   const confirm = confirmInPartitions(partitions)
   const confirmations = new Confirmations(confirm, logger)
@@ -82,6 +86,12 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   counts.describe(metrics)
   const longPoll = new LongPoll(metadata)
   const timeoutMs = config.consumeTimeoutMs
+  const responses = new ResponseBudget(timeoutMs)
+  metrics.gauge(
+    'sluice_queued_reads',
+    'Requests that are waiting for memory for their responses',
+    () => responses.waitingCount,
+  )
   // Each component's constructor declares which of these it uses.
   const shared = {
     metadata,
@@ -89,7 +99,9 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     partitions,
     leaseClient,
     activity,
+    retries,
     longPoll,
+    responses,
     counts,
     clock,
     random,
@@ -102,7 +114,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   closers.add('dead-letter sweep', () => sweep.close())
   const members = new MemberPartitions(shared)
   const { partitionTimeoutMs, responseBytesMax } = config
-  const pushWaits = new PushWaits({ ...shared, members, responseBytesMax })
+  const pushWaits = new PushWaits({ ...shared, members })
   const consumeService = new ConsumeService({
     ...shared,
     pushWaits,
@@ -115,7 +127,8 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     members,
     served: new ServedPartitions(),
     suspects: new SuspectPartitions(clock),
-    limits: { timeoutMs, partitionTimeoutMs, responseBytesMax },
+    responseBytesMax,
+    limits: { timeoutMs, partitionTimeoutMs },
   })
   const redrive = new Redrive(shared)
   const settlement = new MessageSettlement({ ...shared, members, sweep })
@@ -123,7 +136,14 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
   const polls = new JobPolls(partitions, timeoutMs)
   closers.add('job polls', () => polls.close())
   const reads = new SharedReads(shared)
-  const streams = new MessageStreams({ ...shared, reads, consumeService, watch, members })
+  const streams = new MessageStreams({
+    ...shared,
+    leaseClient: polling,
+    reads,
+    consumeService,
+    watch,
+    members,
+  })
   metrics.gauge(
     'sluice_open_streams',
     'Open message streams, over Server-Sent Events or WebSocket',
@@ -151,7 +171,9 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
     onProcessReports: (reports) => processes.record(reports),
     clusterTime: () => (time.clusterClock.isAgreed ? clock.now() : undefined),
     attemptClock,
-    serve: ({ app, browsers, secret }) => {
+    serve: ({ app, browsers, secret, relay, admission }) => {
+      responses.outlets = watchOutlets(app, relay)
+      responses.admission = admission
       const commands = new StreamCommands({ offsets, settlement, logger })
       const webSockets = new WebSocketStreams({
         streams,
@@ -193,7 +215,7 @@ function createRole(config: ReadManagerConfig, parts: ManagerParts): ManagerRole
         clusterId: () => metadata.state.originId,
         lineage: (topic) => topicLineageOf(metadata.state, topic),
       })
-      addJobRoutes(app, { cluster, clock, directory, longPoll, polls, timeoutMs })
+      addJobRoutes(app, { cluster, clock, directory, longPoll, polls, responses, timeoutMs })
       app.get('/clock', () => ({ ...time.report, lateMessages: counts.lateMessages }))
     },
   }

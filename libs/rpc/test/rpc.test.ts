@@ -47,6 +47,7 @@ async function serve(
     handlers: {
       request: handlers.request ?? ((_, payload) => payload),
       message: handlers.message ?? (() => undefined),
+      ...(handlers.receiving && { receiving: handlers.receiving }),
     },
     encodeError: (error) => ({ code: 'TEST', message: (error as Error).message, outcome: 'no' }),
     ...(options.limits === undefined ? {} : { limits: options.limits }),
@@ -95,6 +96,38 @@ async function closedPort(): Promise<number> {
   await new Promise((resolve) => server.close(resolve))
   return port
 }
+
+describe('large frames', () => {
+  const large = new Uint8Array(1024 * 1024)
+
+  test('a small request overtakes the large ones beyond the window, and an abandoned one is never sent', async () => {
+    const methods: number[] = []
+    const { port } = await serve({
+      request: (method) => {
+        methods.push(method)
+        return bytes('')
+      },
+    })
+    const client = link(port)
+    await client.request(0, bytes('connect'), TIME)
+    const abandoned = new AbortController()
+    const requests = [1, 2, 3, 4, 5].map((method) =>
+      rejectionOf(
+        client.request(method, large, { ...TIME, signal: method === 4 ? abandoned.signal : undefined }),
+      ),
+    )
+    abandoned.abort()
+    await Promise.all([...requests, client.request(9, bytes('small'), TIME)])
+    expect(methods).toEqual([0, 1, 2, 9, 3, 5])
+  })
+
+  test('a server reports the method of a frame that has only partly arrived', async () => {
+    const methods = new Set<number>()
+    const { port } = await serve({ receiving: (method) => void methods.add(method) })
+    await link(port).request(7, large, TIME)
+    expect([...methods]).toEqual([7])
+  })
+})
 
 describe('requests', () => {
   test('concurrent requests each receive their own response, in any order', async () => {
@@ -613,5 +646,43 @@ describe('admission', () => {
     const caller = link(port, { onRefused: (rejection) => rejections.push(rejection) })
     await expect(caller.request(1, bytes(''), TIME)).rejects.toThrow('not today')
     expect(rejections[0]).toEqual({ code: 'BROKER_FENCED', message: 'not today' })
+  })
+})
+
+describe('responses that exceed the write buffer', () => {
+  const MIB = 1024 * 1024
+  const large = new Uint8Array(4 * MIB)
+
+  async function ask(count: number): Promise<{ readonly ends: unknown[]; readonly closes: Error[] }> {
+    const [ends, closes]: [unknown[], Error[]] = [[], []]
+    const { port } = await serve(
+      { request: (method, payload) => (method === 1 ? large : payload) },
+      { limits: { writeBufferBytesMax: 16 * MIB }, onError: (error) => void closes.push(error) },
+    )
+    const client = link(port)
+    await Promise.all(
+      [...Array<number>(count).fill(1), 2].map((method) =>
+        client.request(method, bytes('small'), { timeoutMs: 60_000 }).then(
+          ({ length }) => ends.push(length),
+          (error: unknown) => ends.push((error as RpcError).remote),
+        ),
+      ),
+    )
+    return { ends, closes }
+  }
+
+  test('wait for a peer that is reading, and a small one overtakes them', async () => {
+    const { ends, closes } = await ask(15)
+    expect(ends.filter((end) => end === large.length)).toHaveLength(15)
+    expect(ends.indexOf('small'.length)).toBeLessThan(4)
+    expect(closes).toEqual([])
+  })
+
+  test('fail alone beyond the limit, with an unknown outcome', async () => {
+    const { ends, closes } = await ask(40)
+    expect(ends).toContain(large.length)
+    expect(ends).toContain('small'.length)
+    expect(ends).toContainEqual(expect.objectContaining({ code: 'OVERLOADED', outcome: 'unknown' }))
+    expect(closes).toEqual([])
   })
 })

@@ -1,5 +1,14 @@
 export { failureResponse, wantsProblem } from './http-failures.js'
 export { BrowserGuard } from './browser-guard.js'
+export { connectionBudget } from './clients/connection-budget.js'
+export { tooManyConnections } from './clients/http-connection.js'
+export {
+  type BudgetHolder,
+  type ClientState,
+  PROGRESS_LIMITS,
+  ProgressWatch,
+} from './clients/progress-watch.js'
+export { sentBytesOf, transferredBytesOf } from './clients/socket-bytes.js'
 export { ConfigError, EnvReader, type HostPort } from './env-reader.js'
 export { createHttpService, type HttpServiceOptions, LISTEN_BACKLOG } from './http-service.js'
 export { describeCertificates } from './certificate-expiry.js'
@@ -33,6 +42,7 @@ export {
   DroppedRequest,
   ADMISSION_LIMITS,
   cleanUpInSlices,
+  clientDisconnected,
   openAdmission,
 } from './open-admission.js'
 export { limitOperations, serve } from './serve-operation.js'
@@ -58,3 +68,11 @@ export { CLOCK_TOLERANCE_MS, CLOCK_VOTE_MS, type ClusterClock, JUMP_HOLD_MS } fr
 export { compareClocks } from './time/compare-clocks.js'
 export { readTimeSettings, type TimeSettings } from './time/time-settings.js'
 export { Confirmations, type SendConfirmations } from './confirmations.js'
+export { ResponseMemory, type Sender, UNSENT_LIMITS } from './unsent/response-memory.js'
+export {
+  CLIENT_UNSENT_LIMITS,
+  SMALL_RESPONSE_BYTES,
+  UnsentResponses,
+  whenWritten,
+} from './unsent/unsent-responses.js'
+export { type Holder, Usage } from './unsent/usage.js'

@@ -1,5 +1,5 @@
 import { systemClock } from '@sluice/foundation'
-import { type Holder, Usage } from './usage.js'
+import { type Holder, Usage } from '@sluice/service'
 
 export const LOGIN_LIMITS = {
   connectionsMax: 1000,

@@ -1,19 +1,29 @@
 import type { Socket } from 'node:net'
 import { encodeServerMessage, type ServerFrame, serverFrameBytes } from '@sluice/contracts'
-import { type ByteBudget, type Clock, systemClock } from '@sluice/foundation'
+import { type Clock, systemClock } from '@sluice/foundation'
+import {
+  type BudgetHolder,
+  type ClientState,
+  PROGRESS_LIMITS,
+  SMALL_RESPONSE_BYTES,
+  transferredBytesOf,
+  type UnsentResponses,
+} from '@sluice/service'
 import type { WebSocket } from 'ws'
-import { overBudget } from '../forwarding/body-budget.js'
+import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
+import { uploadTurn } from '../forwarding/upload-turns.js'
+import { LargeResponses } from './large-responses.js'
 
 /** RFC 6455 §7.4. */
 export const CloseCode = { STOPPING: 1001, MALFORMED: 1002, OVERLOADED: 1013 } as const
 
 const MIB = 1024 * 1024
-/** Responses are joined into one WebSocket message until it has this many bytes. */
+/** Small responses are joined into one WebSocket message until it has this many bytes. */
 const MESSAGE_BYTES = MIB
-/** While this many bytes of responses wait to be sent, no further requests are read. */
+/** While this many bytes are in the socket's buffer, no further requests are read. Large responses wait outside it. */
 const PAUSE_BYTES = 16 * MIB
-/** A client that leaves this many bytes of responses unread is disconnected. */
+/** A client that leaves this many bytes in that buffer is disconnected. */
 const UNREAD_BYTES_MAX = 256 * MIB
 /** A client is disconnected after it has ignored this many pings in a row. */
 const PINGS_MAX = 4
@@ -28,20 +38,27 @@ const REASON_BYTES_MAX = 123
 
 interface ClientSocketParts {
   /** Incomplete messages count against it. */
-  readonly budget: ByteBudget
+  readonly budget: BodyBudget
+  readonly unsent: Pick<UnsentResponses, 'add'>
   readonly clock: Pick<Clock, 'monotonic'>
-  /** Called with the request id of each response that is dropped, because the connection has closed. */
-  readonly onUnsent: (id: number) => void
+  /**
+   * Called with the request id of each response that is dropped, because the connection has closed. A large one can wait
+   * for long, so it keeps its receipt.
+   */
+  readonly onUnsent: (id: number, receipt?: Uint8Array) => void
 }
 
 /**
  * The WebSocket of one client. It batches the responses of one turn of the event loop, and bounds the memory that a
  * client can occupy by sending or reading slowly.
  */
-export class ClientSocket {
+export class ClientSocket implements BudgetHolder {
+  /** The number of complete messages, and 1 for the handshake. */
+  servedMark = 1
   readonly #webSocket: WebSocket
   readonly #socket: Socket
   readonly #parts: ClientSocketParts
+  readonly #large: LargeResponses
   #queue: ServerFrame[] = []
   #queuedBytes = 0
   #writeCallbacks: (() => void)[] | undefined
@@ -50,6 +67,8 @@ export class ClientSocket {
   /** The part of `#partialBytes` that counts against the memory budget. */
   #countedBytes = 0
   #pingCount = 0
+  /** `#countedBytes` at the latest ping. */
+  #pingedBytes = 0
   /** The monotonic time at which the client was last told that its message is still arriving. */
   #progressMs = -Infinity
 
@@ -57,6 +76,11 @@ export class ClientSocket {
     this.#webSocket = webSocket
     this.#socket = socket
     this.#parts = parts
+    this.#large = new LargeResponses({
+      ...parts,
+      socket,
+      write: (frame, done) => this.#writeLarge(frame, done),
+    })
     // The library reports a protocol error, such as an oversized message, to the client and closes the connection.
     webSocket.on('error', () => this.#destroySoon())
     webSocket.on('message', () => {
@@ -65,6 +89,7 @@ export class ClientSocket {
       // The message's requests now count against the budget themselves.
       this.#releaseBudget()
       this.#pingCount = 0
+      this.servedMark++
     })
     webSocket.on('ping', ({ length }) => {
       this.#partialBytes -= length + CONTROL_HEADER_BYTES
@@ -86,15 +111,39 @@ export class ClientSocket {
     return this.#webSocket.readyState === this.#webSocket.OPEN
   }
 
+  /** The state of the transport. It does not know the requests in flight. */
+  get state(): ClientState {
+    if (this.#partialBytes > 0 || this.#socket.writableLength > 0) return 'transferring'
+    return this.#queue.length > 0 ? 'waiting' : 'idle'
+  }
+
+  get transferredBytes(): number {
+    return transferredBytesOf(this.#socket)
+  }
+
+  evict(reason: string): void {
+    this.#releaseBudget()
+    this.close(CloseCode.OVERLOADED, reason)
+    this.#socket.destroy()
+  }
+
   /** @param onWritten the callback of the socket's write, which is never called if the frame is dropped */
-  send(frame: ServerFrame, onWritten?: () => void): void {
+  send(frame: ServerFrame, onWritten?: () => void, receipt?: Uint8Array): void {
+    const sizeBytes = serverFrameBytes(frame)
+    if (sizeBytes > SMALL_RESPONSE_BYTES) {
+      this.#large.send(frame, onWritten, receipt)
+      return
+    }
     if (onWritten !== undefined) (this.#writeCallbacks ??= []).push(onWritten)
     if (this.#queue.push(frame) === 1) systemClock.setImmediate(this.#flush)
-    this.#queuedBytes += serverFrameBytes(frame)
+    this.#queuedBytes += sizeBytes
     if (this.#queuedBytes >= MESSAGE_BYTES) this.#flush()
   }
 
   ping(): void {
+    // On a slow link, the client's pong waits behind its message.
+    if (this.#countedBytes - this.#pingedBytes >= PROGRESS_LIMITS.progressBytes) this.#pingCount = 0
+    this.#pingedBytes = this.#countedBytes
     if (this.#pingCount++ >= PINGS_MAX) this.#webSocket.terminate()
     else this.#webSocket.ping()
   }
@@ -102,6 +151,7 @@ export class ClientSocket {
   /** Sends the queued responses, and closes the connection. @param reason ASCII text */
   close(code: number, reason: string): void {
     this.#flush()
+    this.#large.flush()
     this.#webSocket.close(code, reason.slice(0, REASON_BYTES_MAX))
     this.#destroySoon()
   }
@@ -120,6 +170,13 @@ export class ClientSocket {
       )
       this.#limitUnread()
     }
+  }
+
+  #writeLarge(frame: ServerFrame, onWritten: () => void): boolean {
+    if (!this.isOpen || this.#socket.destroyed) return false
+    this.#write(encodeServerMessage([frame]), onWritten)
+    this.#limitUnread()
+    return true
   }
 
   /** Without compression, `ws` writes each of its own frames at once, so this cannot interrupt one. */
@@ -144,11 +201,12 @@ export class ClientSocket {
     this.#partialBytes = Math.max(this.#partialBytes + sizeBytes, 0)
     this.#releaseBudget()
     if (this.#partialBytes === 0 || !this.isOpen) return
+    this.#awaitTurn(sizeBytes)
     this.#reportProgress()
     if (this.#partialBytes <= SMALL_BODY_BYTES) return
     const { budget } = this.#parts
-    if (budget.take(this.#partialBytes)) this.#countedBytes = this.#partialBytes
-    else this.close(CloseCode.OVERLOADED, overBudget(budget).message)
+    if (budget.take(this.#partialBytes, this)) this.#countedBytes = this.#partialBytes
+    else this.close(CloseCode.OVERLOADED, budget.rejection().message)
   }
 
   /** Shows the client that the connection is alive. On a slow link, its own ping waits behind its message. */
@@ -160,8 +218,17 @@ export class ClientSocket {
   }
 
   #releaseBudget(): void {
+    if (this.#countedBytes === 0) return
+    this.#parts.budget.endUpload(this)
     this.#parts.budget.release(this.#countedBytes)
     this.#countedBytes = 0
+  }
+
+  #awaitTurn(chunkBytes: number): void {
+    const turn = uploadTurn(this.#partialBytes, chunkBytes)
+    if (turn === undefined) return
+    this.#socket.pause()
+    void turn.then(() => this.#webSocket.isPaused || this.#socket.resume())
   }
 
   #destroySoon(): void {

@@ -32,6 +32,7 @@ export class NodeState {
 
   readonly #random: Random
   readonly #isReluctant: (() => boolean) | undefined
+  readonly #timeoutsFor: ((peer: NodeId) => number) | undefined
   #role: Role
   #term: Term
   #vote: NodeId | 0
@@ -67,6 +68,7 @@ export class NodeState {
     this.log = new RaftLog(config.log, this.membership)
     this.#random = config.random
     this.#isReluctant = config.isReluctant
+    this.#timeoutsFor = config.timeoutsFor
     this.#role = this.#passiveRole
     this.#term = config.hardState.term
     this.#vote = config.hardState.vote
@@ -118,7 +120,7 @@ export class NodeState {
 
   get electionDue(): boolean {
     const overdueTicks = this.electionElapsed - this.#electionTimeout
-    if (overdueTicks < 0 || !this.mayLead) return false
+    if (overdueTicks < 0 || !this.mayLead || this.awaits(this.#leader, this.electionElapsed)) return false
     return !this.isReluctant || overdueTicks >= RELUCTANT_TIMEOUTS * this.limits.electionTicks
   }
 
@@ -141,7 +143,13 @@ export class NodeState {
    */
   get hearsLeader(): boolean {
     if (this.#role === Role.LEADER) return true
-    return this.#leader !== 0 && this.electionElapsed < this.limits.electionTicks
+    if (this.#leader === 0) return false
+    return this.electionElapsed < this.limits.electionTicks || this.awaits(this.#leader, this.electionElapsed)
+  }
+
+  /** Returns true if a peer that has been silent in this group for so long may have a message on its way. */
+  awaits(peer: NodeId | 0, silentTicks: number): boolean {
+    return peer !== 0 && silentTicks < (this.#timeoutsFor?.(peer) ?? 1) * this.limits.electionTicks
   }
 
   /** A node that is not a voter becomes a learner. */

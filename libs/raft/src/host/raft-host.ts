@@ -52,6 +52,7 @@ export class RaftHost implements GroupHost {
   readonly #unknownPeers = new Set<NodeId>()
   /** The latest epoch seen from each peer. */
   readonly #epochs = new Map<NodeId, number>()
+  readonly #timeoutsFor = (peer: NodeId): number => this.#watch.timeoutsFor(peer)
   #dirty = new Set<RaftGroup>()
   /** Set when a group closes or changes its membership. */
   #peersMayLeave = false
@@ -78,6 +79,8 @@ export class RaftHost implements GroupHost {
     const send: RaftTransport['send'] = (peer, frame, priority) =>
       !this.#isStalled && options.transport.send(peer, frame, priority)
     const transport: RaftTransport = { send }
+    if (options.transport.windowOf !== undefined)
+      transport.windowOf = options.transport.windowOf.bind(options.transport)
     if (options.transport.sendParts !== undefined)
       transport.sendParts = (peer, parts, priority) =>
         this.#isStalled ? false : options.transport.sendParts!(peer, parts, priority)
@@ -96,6 +99,7 @@ export class RaftHost implements GroupHost {
     this.#offers = new SnapshotOffers(options, (group, peer) => this.snapshotEnded(group, peer))
     this.#watch = new PeerWatch({
       silentTicksMax: this.#timings.electionTicks,
+      receivingTicks: this.#timings.heartbeatTicks,
       onDown: (peer) => this.#onPeerDown(peer),
       onUp: (peer) => this.#waker.peerUp(peer),
     })
@@ -104,9 +108,10 @@ export class RaftHost implements GroupHost {
   start(): void {
     invariant(this.#ticker === undefined, 'a RaftHost can be started only once')
     this.#ticker = new Ticker({
-      ...this.#timings,
+      tickMs: this.#timings.tickMs,
+      idleTicks: this.#idleTicks,
       scheduler: this.#scheduler,
-      tick: (skippedTicks) => this.#tick(skippedTicks),
+      tick: (skippedTicks, missedTicks) => this.#tick(skippedTicks, missedTicks),
     })
     const verdict = this.#rollbacks?.checkOwnMark()
     if (verdict?.kind === 'rolled-back') this.rolledBack(verdict.evidence, verdict.epoch)
@@ -173,6 +178,7 @@ export class RaftHost implements GroupHost {
       hardState: log.hardState,
       applied: settings.applied,
       isReluctant: this.#options.isReluctant,
+      timeoutsFor: this.#timeoutsFor,
       ...(settings.isRecovering === undefined ? {} : { isRecovering: settings.isRecovering }),
       ...(settings.defersCommits === undefined ? {} : { defersCommits: settings.defersCommits }),
       appliesInBulk: settings.appliesInBulk ?? false,
@@ -236,8 +242,22 @@ export class RaftHost implements GroupHost {
     }
   }
 
+  /**
+   * Reports that part of a frame has arrived. The peer is alive, and its heartbeats may be waiting behind that frame, so
+   * its groups postpone elections.
+   */
+  receiving(from: NodeId): void {
+    this.#watch.receiving(from, this.#ticker?.skippedTicks)
+  }
+
+  /** Reports that a window of the transport may have room again. */
+  windowOpened(): void {
+    if (this.#outbox.mayDequeue) this.#schedule()
+  }
+
   /** Reports that the connection to a peer broke, so in-flight Raft messages may be lost. */
   peerDown(peer: NodeId): void {
+    this.#outbox.peerDown(peer)
     if (!this.#stopped) this.#watch.lost(peer)
   }
 
@@ -275,16 +295,20 @@ export class RaftHost implements GroupHost {
 
   /** Advances the timers of all groups that are not quiesced by one tick. Called every `tickMs` after `start`. */
   tick(): void {
-    this.#tick(0)
+    this.#tick(0, 0)
   }
 
-  /** @param skippedTicks how many ticks passed before this one while every group was quiesced */
-  #tick(skippedTicks: number): void {
+  /**
+   * @param skippedTicks how many ticks passed before this one while every group was quiesced
+   * @param missedTicks how many passed while this process was not running. They never count against a peer.
+   */
+  #tick(skippedTicks: number, missedTicks: number): void {
     if (this.#stopped) return
     try {
+      if (missedTicks > 0) this.#watch.missed(missedTicks)
       this.#waker.reportDown(this.#watch.downPeers())
       for (const group of this.#awake) {
-        group.tick()
+        group.tick(missedTicks)
         if (group.isQuiesced) this.#awake.delete(group)
       }
       this.#forgetPeers()
@@ -294,13 +318,14 @@ export class RaftHost implements GroupHost {
       }
       this.#waker.tick()
       this.#offers.tick()
+      this.windowOpened()
       if (!this.#isStalled) for (let i = 0; i <= skippedTicks; i++) this.#options.snapshots?.tick()
-      this.#ticksToBeat += 1 + skippedTicks
+      this.#ticksToBeat += 1 + skippedTicks + missedTicks
       if (this.#ticksToBeat < this.#timings.heartbeatTicks && this.#ticker?.isSlow !== true) return
       this.#ticksToBeat = 0
       if (this.#isIdle) this.#ticker?.slowDown()
       else this.#ticker?.speedUp()
-      for (const peer of this.#watch.peers()) this.#outbox.beat(peer)
+      for (const peer of this.#watch.peers()) this.#outbox.beat(peer, this.#ticker?.isSlow)
       this.#respondToUnknownPeers()
       if (!this.#scheduled) this.#options.transport.flush?.()
     } catch (error) {
@@ -315,6 +340,10 @@ export class RaftHost implements GroupHost {
     this.#dirty.add(group)
     this.#awake.add(group)
     this.#ticker?.speedUp()
+    this.#schedule()
+  }
+
+  sentLater(): void {
     this.#schedule()
   }
 
@@ -367,10 +396,15 @@ export class RaftHost implements GroupHost {
     return store.stalledMs > this.#timings.diskStallMs && isStallShared?.() !== true
   }
 
-  /** True if no timer can expire before the next heartbeat, even if that is late. */
+  /** An idle host sends two keep-alives per election timeout. */
+  get #idleTicks(): number {
+    return Math.max(this.#timings.heartbeatTicks, Math.floor(this.#timings.electionTicks / 2))
+  }
+
+  /** True if no timer can expire before the next keep-alive. */
   get #isIdle(): boolean {
     const isWaiting = this.#awake.size > 0 || this.#waker.hasWaiting || this.#offers.hasRetries
-    return !isWaiting && this.#watch.staysUpFor(this.#timings.heartbeatTicks + 1)
+    return !isWaiting && this.#watch.staysUpFor(this.#idleTicks - 1)
   }
 
   /** Resets the log to the state machine's snapshot if the log ends before the snapshot or conflicts with it. */

@@ -3,6 +3,7 @@ import { BrokerError, type StoredRecord } from '@sluice/domain'
 import { type Clock, toError } from '@sluice/foundation'
 import type { PartitionInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
+import type { Reservation } from '../responses/response-budget.js'
 import { type FetchIdentity, identityOf, type PassRequest } from './consume-request.js'
 import { sizeOfRecord } from './fetched-records.js'
 import { LookAhead } from './look-ahead.js'
@@ -21,10 +22,10 @@ export interface PassParts {
     readonly timeoutMs: number
     /** How long to wait for one partition before reading the others. */
     readonly partitionTimeoutMs: number
-    /** Approximate. */
-    readonly responseBytesMax: number
   }
 }
+
+type PassReservation = Pick<Reservation, 'bytesMax' | 'waitedMs' | 'fill'>
 
 /** How an ack mode reads from a partition. */
 export interface PartitionSource {
@@ -55,6 +56,8 @@ export const RETRY_MS_MIN = 500
 export class Pass {
   readonly request: PassRequest
   readonly messages: MessageJson
+  /** Counts the batches that arrive from the brokers. */
+  readonly reservation: PassReservation
   /** The number of messages that were deleted before the consumer read them, by partition name. */
   readonly skipped = new Map<string, number>()
   /** The Raft groups whose responses were lost, and which may have marked messages as delivered. */
@@ -72,12 +75,13 @@ export class Pass {
   #isStopped = false
   #fatal: Error | undefined
 
-  constructor(parts: PassParts, request: PassRequest) {
+  constructor(parts: PassParts, request: PassRequest, reservation: PassReservation) {
     this.#parts = parts
     this.request = request
     this.messages = new MessageJson({ isBinary: request.isBinary === true })
-    this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs
-    this.#bytesLeft = parts.limits.responseBytesMax
+    this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs - reservation.waitedMs
+    this.reservation = reservation
+    this.#bytesLeft = reservation.bytesMax
   }
 
   /** The error that keeps the consume request from reporting the topic as empty. */
@@ -261,6 +265,8 @@ export class Pass {
 
   async #takeOnce(partitions: readonly PartitionInfo[], source: PartitionSource): Promise<void> {
     const { suspects, limits } = this.#parts
+    // A lone partition delays no other, and a retry would only repeat the work of its slow leader.
+    const isAlone = partitions.length === 1 && this.messages.count === 0 && this.#unfinished.size === 0
     let ahead: LookAhead | undefined
     for (let place = 0; place < partitions.length; place++) {
       const partition = partitions[place]!
@@ -277,7 +283,7 @@ export class Pass {
       if (source.requeues?.isPending(partition) === true)
         this.#unfinished.set(partition, { error: stillRequeuing(partition) })
       else if (isEmpty) this.#unfinished.delete(partition)
-      else await this.#take(partition, source, limits.partitionTimeoutMs)
+      else await this.#take(partition, source, isAlone ? this.timeLeftMs : limits.partitionTimeoutMs)
       if (this.#isStopped || source.isInterrupted?.() === true) return
       if (this.messages.count === countBefore)
         (ahead ??= this.#lookAhead(source)).checkAfter(partitions, place)

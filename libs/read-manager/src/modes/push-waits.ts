@@ -1,4 +1,5 @@
 import type { LeaseClient, Subscription } from '@sluice/broker-client'
+import { WAIT_MS_MAX } from '@sluice/contracts'
 import type { Clock } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import type { ConsumerDirectory } from '../consumer-directory.js'
@@ -15,19 +16,14 @@ interface PushParts {
   readonly members: Pick<MemberPartitions, 'readBy' | 'watch'>
   readonly longPoll: LongPoll
   readonly clock: Clock
-  readonly responseBytesMax: number
 }
 
-/**
- * A leader that hangs cannot report that it was replaced, so this bounds how long a waiting request misses the new
- * leader's messages.
- */
-const SUBSCRIPTION_MS = 5000
-/**
- * Each subscription occupies one of the 8192 requests that may be in flight to a broker. Further requests share long
- * polls instead.
- */
-const SUBSCRIPTIONS_MAX = 2000
+/** A subscription lasts as long as its request. A leader that hangs ends it earlier, because its connection falls silent. */
+const SUBSCRIPTION_MS = WAIT_MS_MAX
+/** Beyond this many subscriptions, a request subscribes only in its turn (`WaitingLines`). */
+const DIRECT_MAX = 2000
+/** Each subscription is a request in flight to a broker. Further consume requests share long polls instead. */
+const SUBSCRIPTIONS_MAX = 15_000
 const BACKLOGS_MAX = 50_000
 /**
  * A pass costs a quorum round trip for each empty partition, and a subscription one RPC for each broker. A backlog in
@@ -49,12 +45,13 @@ export class PushWaits {
     this.#parts = parts
   }
 
-  accepts({ leases }: ConsumerInfo): boolean {
+  /** @param hasTurn true for a request that has its turn in a line */
+  accepts({ leases }: ConsumerInfo, hasTurn = false): boolean {
     return (
       leases !== undefined &&
       leases.windowMs === undefined &&
       leases.rateLimit === undefined &&
-      this.#count < SUBSCRIPTIONS_MAX
+      this.#count < (hasTurn ? SUBSCRIPTIONS_MAX : DIRECT_MAX)
     )
   }
 
@@ -79,8 +76,9 @@ export class PushWaits {
   async wait(
     request: PassRequest & { readonly caller: CallerWatch },
     timeoutMs: number,
+    bytesMax: number,
   ): Promise<PushResult> {
-    const { directory, leaseClient, members, longPoll, clock, responseBytesMax } = this.#parts
+    const { directory, leaseClient, members, longPoll, clock } = this.#parts
     const { consumer, member, caller, messagesMax, startedMs } = request
     const opened: Subscription[] = []
     let partitionCount = 0
@@ -94,7 +92,7 @@ export class PushWaits {
           .map(({ groupId }) => groupId)
         partitionCount = raftGroupIds.length
         const call = {
-          request: leaseRequestOf(request, { messagesMax, bytesMax: responseBytesMax }),
+          request: leaseRequestOf(request, { messagesMax, bytesMax }),
           waitMs: SUBSCRIPTION_MS,
           waitedMs: Math.round(clock.monotonic() - startedMs),
         }

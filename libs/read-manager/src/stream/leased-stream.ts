@@ -1,4 +1,4 @@
-import type { ActivityReporter, LeaseClient } from '@sluice/broker-client'
+import type { ActivityReporter, LeaseClient, RetryBudget } from '@sluice/broker-client'
 import { type Clock, delay, randomId } from '@sluice/foundation'
 import type { ConsumerInfo } from '@sluice/metadata'
 import { CallerWatch } from '../consume/caller.js'
@@ -13,6 +13,7 @@ import { StreamIsolation } from './stream-isolation.js'
 import { UnsettledMessages } from './unsettled-messages.js'
 
 export interface LeasedStreamParts {
+  readonly retries: RetryBudget
   readonly directory: ConsumerDirectory
   readonly leaseClient: Pick<LeaseClient, 'held' | 'settle'>
   readonly consumeService: Pick<ConsumeService, 'consume' | 'undelivered'>
@@ -31,6 +32,8 @@ export interface LeasedStreamRequest {
   readonly member: string | undefined
 }
 
+/** A stream reads on only when its client has taken the last write, so a stalled one holds this much, or one batch. */
+const WRITE_BYTES_MAX = 256 * 1024
 /** The heartbeat interval of a member whose stream is at `messagesMax`. */
 const HEARTBEAT_MS = 1000
 /** The pause after an empty response while a job is deferred. Long polls return at once then, so the stream would spin. */
@@ -96,6 +99,7 @@ export class LeasedStream {
         ...identity,
         requestId,
         messagesMax,
+        bytesMax: WRITE_BYTES_MAX,
         member,
         hasOthers: this.#unsettled.count > 0 || undefined,
         defersLast,
@@ -106,7 +110,7 @@ export class LeasedStream {
       })
     } catch (error) {
       throwUnlessTransient(error)
-      await delay(RETRY_MS)
+      await this.#parts.retries.pause(RETRY_MS)
       return
     }
     const { consumer, messages, skipped, receipt, leased } = consumed

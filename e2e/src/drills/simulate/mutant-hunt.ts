@@ -48,7 +48,7 @@ export async function rerunWithMutant(id: string): Promise<number> {
 
 /** Returns the first expected violation and its replay command. */
 async function hunt(
-  { id, scenario, seed, faults, features, caughtBy, episodes = EPISODES }: SimulatedMutant,
+  { id, scenario, seed, faults, features, partitions, caughtBy, episodes = EPISODES }: SimulatedMutant,
   seeds: number,
 ): Promise<string | undefined> {
   const args = replayArguments({
@@ -58,6 +58,7 @@ async function hunt(
     faults: faults.join(),
     features: features?.join(),
     brokers: scenario === 'chaos' || scenario === 'transactions' ? 3 : undefined,
+    partitions,
     mutant: id,
   })
   const child = spawnDrill(id, [...args, '--seeds', String(seeds)])

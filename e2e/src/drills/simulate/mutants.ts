@@ -4,15 +4,18 @@ import { TRANSACTION_MUTANTS } from '../chaos/transaction-mutants.js'
 import { MUTANTS as MODEL_MUTANTS } from '../model/mutants.js'
 import { QUEUE_MUTANTS } from '../queues/mutants.js'
 import { REGRESSIONS } from '../scenarios/mutants.js'
+import { OVERLOAD_MUTANTS } from '../scenarios/overload/mutants.js'
 import { SWARM_MUTANTS } from '../swarm/mutants.js'
 import type { ScenarioName } from './scenarios.js'
 
-export interface SimulatedMutant extends Mutant {
+export interface SimulatedMutant extends Omit<Mutant, 'faults'> {
+  readonly faults: readonly string[]
   readonly scenario: ScenarioName
   /** The seed that caught it last. Any change of the code can alter a seed's trace, so the hunt continues with the next seeds. */
   readonly seed: number
   readonly episodes?: number
   readonly features?: readonly string[]
+  readonly partitions?: number
 }
 
 export const MUTANT_VARIABLE = 'SIMULATED_MUTANT'
@@ -70,6 +73,12 @@ export const SIMULATED_MUTANTS: readonly SimulatedMutant[] = [
   ...MODEL_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'model' as const })),
   ...SWARM_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'swarm' as const, episodes: 12 })),
   ...QUEUE_MUTANTS.map((mutant) => ({ ...mutant, scenario: 'queues' as const, episodes: 4 })),
+  ...OVERLOAD_MUTANTS.map((mutant) => ({
+    ...mutant,
+    scenario: 'overload' as const,
+    episodes: 1,
+    partitions: 500,
+  })),
   ...REGRESSIONS,
 ].map((mutant) => ({ faults: [], seed: SEEDS[mutant.id] ?? 1, ...mutant }))
 

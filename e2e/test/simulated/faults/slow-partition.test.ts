@@ -124,3 +124,24 @@ test('a produce request with partial_after_ms reports which messages are pending
   })
   expect(await produce({ message: 'x', partial_after_ms: 100 })).toMatchObject({ code: 'INVALID_REQUEST' })
 })
+
+test('a client whose topics are all slow looks up one at a time', async () => {
+  const { network } = currentWorld()
+  const sluice = new Sluice(cluster.simulated.url)
+  const topics = Array.from({ length: 20 }, (_, i) => `all-slow-${i}`)
+  const publishToAll = (): Promise<unknown> =>
+    Promise.all(topics.flatMap((topic) => [sluice.publish(topic, 'a'), sluice.publish(topic, 'b')]))
+  await publishToAll()
+  // The idle HTTP connections close, so that the tap sees those of the lookups.
+  await delay(10_000)
+  let lookupCount = 0
+  network.tap = (from) => (bytes) => {
+    if (from === 'test' && bytes.includes('GET /topics/all-slow')) lookupCount++
+  }
+  const heal = network.impair('load-balancer-1', 'test', { delayMs: 1000 })
+  await publishToAll()
+  heal()
+  network.tap = undefined
+  await sluice.close()
+  expect(lookupCount).toBe(1)
+})

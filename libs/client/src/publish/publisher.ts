@@ -30,6 +30,7 @@ export class Publisher {
   readonly #parts: PublisherParts
   readonly #queueBytes: QueueBytes
   readonly #producers = new Map<string, TopicProducer>()
+  #lastLookup = Promise.resolve()
 
   constructor(parts: PublisherParts) {
     const { queueBytesMax = 64 * KIB * KIB } = parts.options
@@ -60,6 +61,7 @@ export class Publisher {
       topic: topicName(topic),
       requests,
       queueBytes: this.#queueBytes,
+      queueLookup: (lookUp) => (this.#lastLookup = this.#lastLookup.then(lookUp, lookUp)),
       pendingCancel: (id) => edits.pending(editOf('scheduled', { topic, id })),
       limits: { batchMessagesMax, batchBytesMax, batchWaitMs, timeoutMs },
       clockOffsetMs: options.clockOffsetMs,

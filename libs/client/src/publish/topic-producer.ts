@@ -13,6 +13,8 @@ const LANES_PAUSE_MS = 30_000
 export interface TopicProducerParts extends BatchSenderParts {
   readonly queueBytes: QueueBytes
   readonly limits: BatchLimits
+  /** Runs the client's lookups of layouts one at a time, because an overloaded cluster slows all its topics at once. */
+  readonly queueLookup: (lookUp: () => Promise<void>) => Promise<void>
   /** If `cancel` calls with this id are unfinished, returns a promise that resolves when they have ended. */
   readonly pendingCancel: (scheduleId: string) => Promise<void> | undefined
 }
@@ -162,14 +164,19 @@ export class TopicProducer {
 
   /** Opens the lanes if a slow batch may be holding up messages for other partitions. */
   async #checkFlights(): Promise<void> {
-    if (this.#isHeldUp && performance.now() >= this.#layoutExpiresAt) {
-      this.#layout = await fetchLayout(this.#parts.requests, this.#parts.topic)
-      this.#layoutExpiresAt = performance.now() + LAYOUT_MS
-    }
+    if (this.#isHeldUp && performance.now() >= this.#layoutExpiresAt)
+      await this.#parts.queueLookup(() => this.#lookUpLayout())
     this.#isWatching = false
     const layout = this.#layout
     if (this.#isHeldUp && layout !== undefined && layout.partitionCount > 1) this.#openLanes(layout)
     else if (this.#flights.size > 0) this.#watchFlights(SLOW_MS / 2)
+  }
+
+  async #lookUpLayout(): Promise<void> {
+    // The slow batch may have ended while the lookup was queued.
+    if (!this.#isHeldUp) return
+    this.#layout = await fetchLayout(this.#parts.requests, this.#parts.topic)
+    this.#layoutExpiresAt = performance.now() + LAYOUT_MS
   }
 
   get #isHeldUp(): boolean {

@@ -18,7 +18,7 @@ export const OVERLOAD_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly fau
     },
     {
       id: 'builds-every-response',
-      bug: 'Responses are built without reserving their bytes, and a full write buffer closes the connection.',
+      bug: 'Responses are built without reserving their bytes, and again after a timeout or a full write buffer.',
       changes: [
         {
           file: 'libs/read-manager/dist/responses/response-budget.js',
@@ -34,6 +34,11 @@ export const OVERLOAD_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly fau
           file: 'libs/rpc/dist/request-responder.js',
           find: 'backlog.trySend(frame, sizeBytes) ||',
           replace: "connection.send(frame) || connection.close(new Error('the write buffer is full')) ||",
+        },
+        {
+          file: 'libs/read-manager/dist/consume/pass.js',
+          find: 'isAlone ? this.timeLeftMs : limits.partitionTimeoutMs',
+          replace: 'limits.partitionTimeoutMs',
         },
       ],
       faults: ['reads'],

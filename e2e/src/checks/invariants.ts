@@ -176,6 +176,7 @@ export const SUITES: readonly Suite[] = [
         invariant:
           'A successful request then takes at most twice the frames and bytes that it takes at the load that fits, apart from the traffic of an idle cluster.',
       },
+      { checks: ['request-failed'], invariant: 'Under that load, a request fails only with `OVERLOADED`.' },
       {
         checks: ['needless-elections'],
         invariant:

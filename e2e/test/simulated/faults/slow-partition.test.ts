@@ -138,7 +138,7 @@ test('a client whose topics are all slow looks up one at a time', async () => {
   network.tap = (from) => (bytes) => {
     if (from === 'test' && bytes.includes('GET /topics/all-slow')) lookupCount++
   }
-  const heal = network.impair('load-balancer-1', 'test', { delayMs: 1000 })
+  const heal = network.impair('write-manager-1', 'load-balancer-1', { delayMs: 700 })
   await publishToAll()
   heal()
   network.tap = undefined

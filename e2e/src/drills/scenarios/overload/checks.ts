@@ -1,3 +1,5 @@
+import { SluiceError } from '@sluice/client'
+import { messageOf } from '@sluice/foundation'
 import type { Violation } from '../../../workload/history.js'
 import { describeRound, type Round, type Traffic } from './round.js'
 
@@ -64,6 +66,12 @@ export function checkOverload(overload: Overload): Violation[] {
     })
   if (bystander !== undefined && (!fits(bystander) || bystander.slowestMs > FITTING_MS))
     violations.push({ check: 'bystander-delayed', detail: `another topic had ${describeRound(bystander)}` })
+  const failures = measured.errors.filter((error) => !isRejection(error))
+  if (failures.length > 0)
+    violations.push({
+      check: 'request-failed',
+      detail: `${failures.length} requests failed: ${messageOf(failures[0])}`,
+    })
   if (measured.stuckCount > 0)
     violations.push({
       check: 'request-stuck',
@@ -80,4 +88,11 @@ export function checkRecovery(before: Round, after: Round): Violation[] {
     return []
   const detail = `the load that fitted has ${describeRound(after)}; it had ${before.throughput.toFixed(1)} per second`
   return [{ check: 'no-recovery', detail }]
+}
+
+/** An overloaded cluster may reject a request. Any other error blames a part that works. */
+function isRejection(error: unknown): boolean {
+  return error instanceof SluiceError
+    ? error.code === 'OVERLOADED'
+    : messageOf(error).includes('"code":"OVERLOADED"')
 }

@@ -116,13 +116,13 @@ async function reads({ world, cluster, admin, ledger }: Stage): Promise<Load> {
     return async () => {
       // No lease expires, so no message may arrive twice.
       const options = { ack: 'each', start: 'earliest', lease_ms: 3_600_000 }
-      consumer ??= await post<typeof consumer>('/consumer/register', {
+      consumer ??= await post<{ consumer_id: number }>('/consumer/register', {
         group: `reader-${groupCount++}`,
         ...options,
       })
       for (let left = DOCUMENT.perRead; left > 0;) {
         const { messages } = await post<{ messages: readonly { offset: number }[] }>('/consumer/consume', {
-          consumer_id: consumer!.consumer_id,
+          consumer_id: consumer.consumer_id,
           max_messages: left,
           wait_ms: 5000,
         })

@@ -42,7 +42,7 @@ export const OVERLOAD_MUTANTS: readonly (Omit<Mutant, 'faults'> & { readonly fau
         },
       ],
       faults: ['reads'],
-      caughtBy: ['work-multiplied', 'throughput-collapsed'],
+      caughtBy: ['request-failed', 'work-multiplied'],
     },
     {
       id: 'heartbeats-follow-payloads',

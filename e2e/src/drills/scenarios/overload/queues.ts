@@ -48,11 +48,12 @@ export class Queues {
   /** Publishes a job, and waits until a worker has run it. */
   async runJob(sluice: Sluice, name: string): Promise<void> {
     const id = this.#ledger.newId()
-    const { promise, resolve } = Promise.withResolvers<void>()
-    this.#onRun.set(id, resolve)
+    const hasRun = new Promise<void>((resolve) => {
+      this.#onRun.set(id, resolve)
+    })
     try {
       await this.#ledger.publish(sluice, name, { id })
-      await promise
+      await hasRun
     } finally {
       this.#onRun.delete(id)
     }

@@ -37,6 +37,7 @@ const SANDBOXED = [
   'libs/broker/test/kafka/shared-budgets.test.ts',
   'libs/broker/test/replica/partition-flusher.medium.test.ts',
   'libs/bullmq/test/event-writer.test.ts',
+  'libs/bullmq/test/presence.test.ts',
   'libs/client/test/',
   'libs/foundation/test/',
   'libs/load-balancer/test/open-files.medium.test.ts',

@@ -37,6 +37,7 @@ beforeEach(async () => {
       unsent: responses,
       clock,
       onUnsent: (id) => void reported.push(id),
+      onRoom: () => undefined,
     })
   })
   client = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`)
@@ -170,6 +171,24 @@ test('the large responses that a closed connection has not sent are reported, an
   for (const id of [2, 3, 4]) socket.send(response(id, 64 * MIB))
   accepted.terminate()
   await eventually(() => expect([unsent, responses.bytes]).toEqual([[2, 3, 4], 0]))
+})
+
+test('a response that is dropped while it waits frees its bytes, and is not confirmed', () => {
+  const outcomes: unknown[] = []
+  client.pause()
+  socket.send(response(1, 8 * MIB))
+  socket.send(response(2, 16 * MIB), (error) => void outcomes.push(error))
+  expect(socket.isBacklogged).toBe(true)
+  socket.drop(2)
+  expect([unsent, outcomes, socket.isBacklogged]).toEqual([[2], [expect.any(Error)], false])
+  expect(responses.bytes).toBeLessThan(9 * MIB)
+})
+
+test('an eviction reports the responses that were waiting', () => {
+  client.pause()
+  for (const id of [1, 2, 3]) socket.send(response(id, 8 * MIB))
+  socket.evict('stalled')
+  expect(unsent.slice(0, 2)).toEqual([2, 3])
 })
 
 test.each([

@@ -70,7 +70,7 @@ test('concurrent large responses shrink or wait, stay within the budget, and are
 
 test('a browse leaves a share for the requests that wait for admission, unlike a consume request', () => {
   budget.admission = { queuedCount: 100 }
-  expect(now({ ...large, sharesWithQueued: true }).bytesMax).toBe(RESPONSE_LIMITS.shrunkBytes)
+  expect(now({ ...large, isBrowse: true }).bytesMax).toBe(RESPONSE_LIMITS.shrunkBytes)
   expect(now(large).bytesMax).toBe(8 * MIB)
 })
 
@@ -113,4 +113,16 @@ test("responses shrink and then wait while a load balancer's clients do not read
   budget.outlets = { unsentBytes: 0, clientUnsentBytes: 0 }
   await jest.advanceTimersByTimeAsync(100)
   expect(granted).toHaveLength(1)
+})
+
+test('reads of small messages do not wait for slow clients, however many they ask for', () => {
+  const jobs = { ...small, topic: 'jobs', messagesMax: 1000 }
+  respond(now(jobs), 1000)
+  budget.outlets = { unsentBytes: 0, clientUnsentBytes: CLIENT_UNSENT_LIMITS.fullBytes + 1 }
+  expect([now(jobs).bytesMax, budget.lacksRoom(jobs)]).toEqual([RESPONSE_LIMITS.shrunkBytes, false])
+})
+
+test('concurrent browses get their full size, even after small messages', () => {
+  const browse = { ...small, isBrowse: true } as const
+  expect([now(browse).bytesMax, now(browse).bytesMax]).toEqual([8 * MIB, 8 * MIB])
 })

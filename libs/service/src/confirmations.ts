@@ -57,19 +57,19 @@ export class Confirmations<Receipt> {
 
   /**
    * Keeps a delivery pending while its response is written to a socket.
-   * @returns the callback of the write, which confirms the delivery unless the connection has failed
+   * @returns the callback of the write, which confirms the delivery unless it gets an error, or the connection has failed
    */
-  writing(receipt: Receipt, socket: Socket): () => void {
+  writing(receipt: Receipt, socket: Socket): (error?: Error | null) => void {
     // Node reports nothing about a pipelined response whose connection closes before its turn.
     const release = this.hold(() => {
       if (!socket.destroyed) return receipt
       release()
       return undefined
     })
-    return () => {
+    return (error) => {
       release()
       // Node also calls back a write that it has abandoned.
-      if (!socket.destroyed && socket.errored === null) this.sent(receipt)
+      if (!error && !socket.destroyed && socket.errored === null) this.sent(receipt)
     }
   }
 

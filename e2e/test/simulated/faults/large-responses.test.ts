@@ -4,9 +4,10 @@ import { expect, test } from '@jest/globals'
 import { delay } from '@sluice/foundation'
 import { CLIENT_UNSENT_LIMITS } from '@sluice/service'
 import { Api } from '../../../src/harness/api.js'
+import { scrape, total } from '../../../src/harness/scrape.js'
 import { countOf, TrafficMeter } from '../../../src/simulation/network/traffic-meter.js'
 import { currentWorld } from '../../../src/simulation/world/world.js'
-import { cluster, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
+import { cluster, connect as connectClient, onCleanup, sluice, useClusterPerTest } from '../fixture.js'
 
 const startCluster = useClusterPerTest()
 const topic = 'documents'
@@ -131,4 +132,33 @@ test('clients that stop reading hold a bounded memory for a bounded time, and us
   sockets[1]!.destroy()
   await delay(1000)
   expect(await consume(ids[1]!)).toEqual(firstDeliveries(80))
+})
+
+test('one client on a slow link does not stop the others, and its cancelled responses are dropped', async () => {
+  await start(0)
+  const world = currentWorld()
+  const loadBalancer = cluster.simulated.loadBalancers[0]!
+  const stopping = new AbortController()
+  const slow = world.spawn('slow')
+  await slow.run(() => {
+    const client = connectClient()
+    for (let i = 0; i < 260; i++)
+      void Array.fromAsync(client.subscribe(topic, { signal: stopping.signal })).catch(() => undefined)
+    return delay(5000)
+  })
+  onCleanup(world.network.limitBandwidth([loadBalancer.name], ['slow'], 2))
+  await sluice.publish(topic, 'x'.repeat(1_000_000))
+  await delay(3000)
+  const unsentBytes = async (): Promise<number> =>
+    total(await scrape(cluster, 'load-balancer'), 'sluice_unsent_response_bytes')
+  expect(await unsentBytes()).toBeGreaterThan(CLIENT_UNSENT_LIMITS.fullBytes)
+
+  const [id] = await register(1, 'each')
+  const startedMs = performance.now()
+  expect(await consume(id!)).toEqual(firstDeliveries(1))
+  expect(performance.now() - startedMs).toBeLessThan(1000)
+
+  await slow.run(() => stopping.abort())
+  await delay(1000)
+  expect(await unsentBytes()).toBeLessThan(4 * MIB)
 })

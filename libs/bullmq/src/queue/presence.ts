@@ -6,12 +6,15 @@ import type { Notes } from './notes.js'
 export const CLIENT_SUFFIX = '.discards'
 const HEARTBEAT_MS = 60_000
 const LIFETIME_MS = 90_000
+/** The note would expire before the next heartbeat. */
+const RETRY_MS = 5000
 
 /** Lists a `Worker` or a `QueueEvents` in its queue's notes while it is open. */
 export class Presence {
   readonly #notes: Notes
   readonly #id = randomUUID() + CLIENT_SUFFIX
   #timer: NodeJS.Timeout | undefined
+  #retry: NodeJS.Timeout | undefined
 
   constructor(notes: Notes) {
     this.#notes = notes
@@ -21,7 +24,12 @@ export class Presence {
     const client = { name, addr: `${hostname()}:${process.pid}`, openedAt: Date.now() }
     const renew = (): Promise<void> =>
       this.#notes.set('client', this.#id, { ...client, expiresAt: Date.now() + LIFETIME_MS })
-    this.#timer ??= setInterval(() => void renew().catch(() => undefined), HEARTBEAT_MS).unref()
+    const keepRenewing = (): void =>
+      void renew().catch(() => {
+        clearTimeout(this.#retry)
+        if (this.#timer !== undefined) this.#retry = setTimeout(keepRenewing, RETRY_MS).unref()
+      })
+    this.#timer ??= setInterval(keepRenewing, HEARTBEAT_MS).unref()
     await renew()
   }
 
@@ -29,6 +37,7 @@ export class Presence {
   async withdraw(): Promise<void> {
     if (this.#timer === undefined) return
     clearInterval(this.#timer)
+    clearTimeout(this.#retry)
     this.#timer = undefined
     await this.#notes.writeTombstone('client', this.#id).catch(() => undefined)
   }

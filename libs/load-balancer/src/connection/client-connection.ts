@@ -39,6 +39,8 @@ export class ClientConnection implements BudgetHolder {
   readonly #authorization: string
   readonly #open = new Map<number, FrameRequest>()
   #pollCount = 0
+  /** The ids of the consume requests that start once the client has read its earlier responses. */
+  readonly #heldBack = new Set<number>()
   /** By request id, oldest first. */
   readonly #receipts = new Map<number, Uint8Array>()
 
@@ -52,6 +54,7 @@ export class ClientConnection implements BudgetHolder {
       unsent,
       clock,
       onUnsent: (id, receipt) => this.#requeue(id, receipt),
+      onRoom: () => this.#startHeldBack(),
     })
     webSocket.on('message', (message: Buffer, isBinary) => this.#received(message, isBinary))
     webSocket.once('close', () => {
@@ -125,8 +128,18 @@ export class ClientConnection implements BudgetHolder {
       // Acks wait too, so that they stay together with the consume request.
       else
         void arrivalsSeen().then(() => {
-          if (this.#socket.isOpen) request.start()
+          if (!this.#socket.isOpen) return
+          if (!this.#socket.isBacklogged || frame.path !== '/consumer/consume') request.start()
+          else if (this.#open.get(id) === request) this.#heldBack.add(id)
         })
+    }
+  }
+
+  #startHeldBack(): void {
+    if (!this.#socket.isOpen) return
+    for (const id of this.#heldBack) {
+      this.#heldBack.delete(id)
+      this.#open.get(id)?.start()
     }
   }
 
@@ -152,12 +165,14 @@ export class ClientConnection implements BudgetHolder {
   #cancel(id: number): void {
     this.#open.get(id)?.cancel()
     this.#remove(id)
+    this.#socket.drop(id)
     this.#requeue(id)
   }
 
   #remove(id: number): void {
     if (this.#open.get(id)?.waits === true) this.#pollCount--
     this.#open.delete(id)
+    if (this.#heldBack.size > 0) this.#heldBack.delete(id)
   }
 
   #requeue(id: number, receipt = this.#receipts.get(id)): void {

@@ -13,7 +13,7 @@ import type { WebSocket } from 'ws'
 import type { BodyBudget } from '../forwarding/body-budget.js'
 import { SMALL_BODY_BYTES } from '../forwarding/body-upload.js'
 import { uploadTurn } from '../forwarding/upload-turns.js'
-import { LargeResponses } from './large-responses.js'
+import { LargeResponses, type OnWritten } from './large-responses.js'
 
 /** RFC 6455 §7.4. */
 export const CloseCode = { STOPPING: 1001, MALFORMED: 1002, OVERLOADED: 1013 } as const
@@ -46,6 +46,8 @@ interface ClientSocketParts {
    * for long, so it keeps its receipt.
    */
   readonly onUnsent: (id: number, receipt?: Uint8Array) => void
+  /** Called when the socket is no longer `isBacklogged`. */
+  readonly onRoom: () => void
 }
 
 /**
@@ -111,6 +113,11 @@ export class ClientSocket implements BudgetHolder {
     return this.#webSocket.readyState === this.#webSocket.OPEN
   }
 
+  /** True while many bytes of large responses wait for the client. */
+  get isBacklogged(): boolean {
+    return this.#large.isBacklogged
+  }
+
   /** The state of the transport. It does not know the requests in flight. */
   get state(): ClientState {
     if (this.#partialBytes > 0 || this.#socket.writableLength > 0) return 'transferring'
@@ -123,12 +130,13 @@ export class ClientSocket implements BudgetHolder {
 
   evict(reason: string): void {
     this.#releaseBudget()
+    this.#large.dropAll()
     this.close(CloseCode.OVERLOADED, reason)
     this.#socket.destroy()
   }
 
   /** @param onWritten the callback of the socket's write, which is never called if the frame is dropped */
-  send(frame: ServerFrame, onWritten?: () => void, receipt?: Uint8Array): void {
+  send(frame: ServerFrame, onWritten?: OnWritten, receipt?: Uint8Array): void {
     const sizeBytes = serverFrameBytes(frame)
     if (sizeBytes > SMALL_RESPONSE_BYTES) {
       this.#large.send(frame, onWritten, receipt)
@@ -138,6 +146,11 @@ export class ClientSocket implements BudgetHolder {
     if (this.#queue.push(frame) === 1) systemClock.setImmediate(this.#flush)
     this.#queuedBytes += sizeBytes
     if (this.#queuedBytes >= MESSAGE_BYTES) this.#flush()
+  }
+
+  /** Drops a large response that is still waiting for its turn. */
+  drop(id: number): void {
+    this.#large.drop(id)
   }
 
   ping(): void {

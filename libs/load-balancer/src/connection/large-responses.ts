@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import { type ServerFrame, serverFrameBytes } from '@sluice/contracts'
-import type { UnsentResponses } from '@sluice/service'
+import { CLIENT_UNSENT_LIMITS, type UnsentResponses } from '@sluice/service'
 
 interface Parts {
   readonly socket: Socket
@@ -9,11 +9,18 @@ interface Parts {
   readonly write: (frame: ServerFrame, onWritten: () => void) => boolean
   /** Called for each response that the client has certainly not received. */
   readonly onUnsent: (id: number, receipt: Uint8Array | undefined) => void
+  /** Called when the responses are no longer `isBacklogged`. */
+  readonly onRoom: () => void
 }
+
+/** The callback of a write. It gets an error if the response was dropped instead. */
+export type OnWritten = (error?: Error | null) => void
+
+const DROPPED = new Error('the response was dropped')
 
 interface Waiting {
   readonly frame: ServerFrame
-  readonly onWritten: (() => void) | undefined
+  readonly onWritten: OnWritten | undefined
   readonly receipt: Uint8Array | undefined
   readonly release: () => void
 }
@@ -27,16 +34,40 @@ export class LargeResponses {
   readonly #waiting: Waiting[] = []
   /** Ends the write in flight. */
   #endWrite: (() => void) | undefined
+  #bytes = 0
 
   constructor(parts: Parts) {
     this.#parts = parts
     parts.socket.once('close', () => this.#endWrite?.())
   }
 
-  send(frame: ServerFrame, onWritten: (() => void) | undefined, receipt: Uint8Array | undefined): void {
-    const { socket, unsent } = this.#parts
-    this.#waiting.push({ frame, onWritten, receipt, release: unsent.add(socket, serverFrameBytes(frame)) })
+  get isBacklogged(): boolean {
+    return this.#bytes > CLIENT_UNSENT_LIMITS.connectionBytes
+  }
+
+  send(frame: ServerFrame, onWritten: OnWritten | undefined, receipt: Uint8Array | undefined): void {
+    const { socket, unsent, onRoom } = this.#parts
+    const sizeBytes = serverFrameBytes(frame)
+    const uncount = unsent.add(socket, sizeBytes)
+    const release = (): void => {
+      const wasBacklogged = this.isBacklogged
+      uncount()
+      this.#bytes -= sizeBytes
+      if (wasBacklogged && !this.isBacklogged) onRoom()
+    }
+    this.#bytes += sizeBytes
+    this.#waiting.push({ frame, onWritten, receipt, release })
     this.#writeNext()
+  }
+
+  /** Drops a request's response, unless its write has begun. */
+  drop(id: number): void {
+    const at = this.#waiting.findIndex(({ frame }) => frame.id === id)
+    if (at !== -1) this.#dropped(this.#waiting.splice(at, 1)[0]!)
+  }
+
+  dropAll(): void {
+    for (const waiting of this.#waiting.splice(0)) this.#dropped(waiting)
   }
 
   /** Hands the waiting responses to the socket, ahead of a close frame. */
@@ -46,6 +77,12 @@ export class LargeResponses {
       release()
       if (!write(frame, () => onWritten?.())) onUnsent(frame.id, receipt)
     }
+  }
+
+  #dropped({ frame, onWritten, receipt, release }: Waiting): void {
+    release()
+    onWritten?.(DROPPED)
+    this.#parts.onUnsent(frame.id, receipt)
   }
 
   #writeNext(): void {

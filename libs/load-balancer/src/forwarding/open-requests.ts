@@ -16,6 +16,8 @@ export class OpenRequests {
     verdict: new TurnoverList<ForwardedRequest>(),
     other: new TurnoverList<ForwardedRequest>(),
   }
+  /** No long poll for messages has an earlier deadline, so most sweeps skip these thousands of requests. */
+  #pollsDueMs = Infinity
   #timer: NodeJS.Timeout | undefined
   #sweepAtMs = Infinity
   #stopSweeps: (() => void) | undefined
@@ -38,7 +40,9 @@ export class OpenRequests {
   add(request: ForwardedRequest, kind: RequestKind, now: number): void {
     request.release = this.#lists[kind].add(request)
     this.#stopSweeps ??= sharedInterval(HORIZON_MS, () => this.#sweep())
-    this.#sweepBy(request.deadlineMs, now)
+    const { deadlineMs } = request
+    if (kind === 'polling' && deadlineMs < this.#pollsDueMs) this.#pollsDueMs = deadlineMs
+    this.#sweepBy(deadlineMs, now)
   }
 
   delete(request: ForwardedRequest): void {
@@ -46,7 +50,7 @@ export class OpenRequests {
   }
 
   stopAll(): void {
-    for (const request of this.#all()) request.stop()
+    for (const request of [...this.#lists.polling, ...this.#others()]) request.stop()
   }
 
   close(): void {
@@ -54,9 +58,9 @@ export class OpenRequests {
     systemClock.clearTimeout(this.#timer)
   }
 
-  #all(): readonly ForwardedRequest[] {
-    const { common, polling, watching, verdict, other } = this.#lists
-    return [...common, ...polling, ...watching, ...verdict, ...other]
+  #others(): readonly ForwardedRequest[] {
+    const { common, watching, verdict, other } = this.#lists
+    return [...common, ...watching, ...verdict, ...other]
   }
 
   #sweepBy(deadlineMs: number, now: number): void {
@@ -71,7 +75,16 @@ export class OpenRequests {
   #sweep(): void {
     this.#sweepAtMs = Infinity
     const now = this.#clock.monotonic()
-    for (const request of this.#all()) if (request.deadlineMs <= now) request.expire()
-    for (const { deadlineMs } of this.#all()) this.#sweepBy(deadlineMs, now)
+    for (const request of this.#others()) if (request.deadlineMs <= now) request.expire()
+    if (this.#pollsDueMs <= now) this.#sweepPolls(now)
+    for (const { deadlineMs } of this.#others()) this.#sweepBy(deadlineMs, now)
+    this.#sweepBy(this.#pollsDueMs, now)
+  }
+
+  #sweepPolls(now: number): void {
+    this.#pollsDueMs = Infinity
+    for (const request of this.#lists.polling)
+      if (request.deadlineMs <= now) request.expire()
+      else this.#pollsDueMs = Math.min(this.#pollsDueMs, request.deadlineMs)
   }
 }

@@ -68,7 +68,7 @@ export class Outbox {
   readonly #queues = new Map<NodeId, AppendQueue>()
   /** The bytes of appends that have passed each peer's busy link since its last `beat`. */
   readonly #passedBytes = new Map<NodeId, number>()
-  /** The peers that were sent an urgent frame since their last `beat`. */
+  /** The peers that were sent a frame since their last `beat` that no payload can have delayed. */
   readonly #spokenTo = new Set<NodeId>()
   /** Up-to-date followers get identical frames, so the last encoding can often be reused. */
   #last: { readonly messages: readonly RoutedMessage[]; readonly parts: readonly Uint8Array[] } | undefined
@@ -161,11 +161,10 @@ export class Outbox {
     const waiting = this.#waiting
     if (waiting.length === 0) return false
     this.#waiting = []
-    for (const { peer, urgent, normal, normalBytes } of waiting) {
-      if (urgent.length > 0) {
+    for (const { peer, urgent, normal, normalBytes, isBusy } of waiting) {
+      if (urgent.length > 0 || (normalBytes > 0 && normalBytes <= PASSING.appendBytesMax && !isBusy))
         this.#spokenTo.add(peer)
-        this.#sendAll(peer, urgent, 'urgent')
-      }
+      if (urgent.length > 0) this.#sendAll(peer, urgent, 'urgent')
       if (normalBytes > FRAME_BYTES_MAX) this.#sendAll(peer, normal, 'normal')
       else if (normalBytes > 0) this.#send(peer, normal, 'normal')
     }
@@ -174,7 +173,7 @@ export class Outbox {
   }
 
   /**
-   * Sends an empty frame as a process-level heartbeat, unless the peer was sent an urgent frame since the last call.
+   * Sends an empty frame as a process-level heartbeat, unless a frame since the last call has served as one.
    * @param isRequired sends it in any case, because the next call would be too late
    */
   beat(peer: NodeId, isRequired = false): void {

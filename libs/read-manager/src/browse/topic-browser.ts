@@ -71,7 +71,7 @@ export class TopicBrowser {
       topic: `browse\n${topic}`,
       messagesMax,
       bytesMax: RESPONSE_BYTES,
-      sharesWithQueued: true,
+      isBrowse: true,
     })
     let messageCount = 0
     try {

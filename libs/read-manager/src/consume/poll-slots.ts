@@ -27,7 +27,7 @@ export function withinSlots({
 
 /**
  * Bounds a read manager's long polls at partitions, so that they leave room for acks on its connections to the brokers.
- * A further poll waits for one to end, which takes a few seconds at most.
+ * A further poll waits for one to end, which can take 20 seconds.
  */
 class PollSlots {
   /** The functions that start the waiting polls, oldest first. */
@@ -52,7 +52,8 @@ class PollSlots {
     noteLimitReached({
       name: 'partition_polls',
       max: POLL_SLOTS_MAX,
-      remedy: 'Waiting consumers and streams notice messages and acks some seconds late. Add a read manager.',
+      remedy:
+        'Waiting consumers and streams notice messages and acks up to 20 seconds late. Add a read manager.',
       onlyDelays: true,
     })
     return new Promise((resolve, reject) => {

@@ -18,7 +18,7 @@ export function watchOutlets(app: FastifyInstance, relay: Outlets): Outlets {
       return relay.unsentBytes
     },
     get clientUnsentBytes() {
-      return Math.max(relay.clientUnsentBytes, unsent.bytes)
+      return Math.max(relay.clientUnsentBytes, unsent.sharedBytes)
     },
   }
 }

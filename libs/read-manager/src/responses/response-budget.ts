@@ -8,6 +8,8 @@ export const RESPONSE_LIMITS = {
   bytesMax: 48 * 1024 * 1024,
   /** A response shrinks to no less than this, or than one batch. */
   shrunkBytes: 256 * 1024,
+  /** Reads of messages up to this size shrink, but do not wait for slow clients. */
+  smallMessageBytes: 16 * 1024,
   /** How many reads that expect a small response run at once. They need none of `bytesMax`. */
   smallCountMax: 256,
   /** See `ReservationQueue`. */
@@ -31,8 +33,11 @@ export interface Demand {
   readonly topic: string
   readonly messagesMax: number
   readonly bytesMax: number
-  /** Also leaves a share for the requests that wait for admission, which would time out behind full responses. */
-  readonly sharesWithQueued?: true
+  /**
+   * The size of a browse's last response says little about the next, which may have another key. It also leaves a share
+   * for the requests that wait for admission, which would time out behind full responses.
+   */
+  readonly isBrowse?: true
 }
 
 /** What the last response of a topic received from the brokers. */
@@ -165,13 +170,18 @@ export class ResponseBudget {
   /** Twice the size that the topic's last response suggests. */
   #expectedBytes({ topic, messagesMax }: Demand): number | undefined {
     const sizes = this.#sizes.get(topic)
-    return sizes && 2 * messagesMax * sizes.messageBytes
+    if (sizes === undefined) return undefined
+    const expected = 2 * messagesMax * sizes.messageBytes
+    const passesSlowClients =
+      this.outlets.clientUnsentBytes > CLIENT_UNSENT_LIMITS.fullBytes &&
+      sizes.messageBytes <= RESPONSE_LIMITS.smallMessageBytes
+    return passesSlowClients ? Math.min(expected, SMALL_RESPONSE_BYTES) : expected
   }
 
   #queueOf(demand: Demand): ReservationQueue {
     const large = this.#large
     // A lone request gets its full size, whatever its topic's history.
-    if (large.count === 0 && large.isOpen) return large
+    if ((large.count === 0 || demand.isBrowse === true) && large.isOpen) return large
     const expected = this.#expectedBytes(demand)
     if (expected !== undefined) return expected > SMALL_RESPONSE_BYTES ? large : this.#small
     return large.isOpen && 2 * this.usedBytes < RESPONSE_LIMITS.bytesMax ? large : this.#small
@@ -182,11 +192,12 @@ export class ResponseBudget {
     const { shrunkBytes } = RESPONSE_LIMITS
     if (queue === this.#small)
       return new Reservation(topic, Math.min(demand.bytesMax, shrunkBytes), 0, queue.current, this.#built)
-    const queued = demand.sharesWithQueued === true ? this.admission.queuedCount : 0
+    const queued = demand.isBrowse === true ? this.admission.queuedCount : 0
     const others = queue.count + queue.waitingCount + queued
     // The shares of a steady load add up to half of the budget, which leaves room for a burst.
     let share = RESPONSE_LIMITS.bytesMax / (2 * (others + 1))
-    if (others > 0) share = Math.min(share, 2 * (this.#expectedBytes(demand) ?? Infinity))
+    if (others > 0 && demand.isBrowse !== true)
+      share = Math.min(share, 2 * (this.#expectedBytes(demand) ?? Infinity))
     if (this.outlets.clientUnsentBytes > CLIENT_UNSENT_LIMITS.softBytes) share = 0
     const bytesMax = Math.min(demand.bytesMax, Math.max(Math.floor(share), shrunkBytes))
     // A broker returns its first batch whatever the limit.

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { systemClock } from '@sluice/foundation'
+import { noteLimitReached, systemClock } from '@sluice/foundation'
 import { sentBytesOf } from '../clients/socket-bytes.js'
 import { ResponseMemory, type Sender, UNSENT_LIMITS } from './response-memory.js'
 
@@ -16,7 +16,9 @@ export const CLIENT_UNSENT_LIMITS = {
   stallMs: 10_000,
   /** Above this size, read managers start no large response. */
   fullBytes: 192 * MIB,
-  /** Only read managers of 0.10.0, which ignore the reports, fill this. */
+  /** At most this much of one connection counts towards `fullBytes`, so that one slow client cannot stop the others. */
+  connectionBytes: 16 * MIB,
+  /** Only the long polls of a slow client can fill this, or read managers of 0.10.0, which ignore the reports. */
   bytesMax: 1024 * MIB,
 } as const
 
@@ -27,6 +29,9 @@ const REPORT_MS = 500
 export class UnsentResponses {
   readonly #memory = new ResponseMemory(CLIENT_UNSENT_LIMITS)
   readonly #report: ((bytes: number) => void) | undefined
+  readonly #bySocket = new Map<Socket, number>()
+  /** The sum over all connections, each with at most `connectionBytes`. */
+  #cappedBytes = 0
   /** How many of the limits the last report exceeded. */
   #level = 0
   #timer: NodeJS.Timeout | undefined
@@ -40,6 +45,11 @@ export class UnsentResponses {
     return this.#memory.bytes
   }
 
+  /** Like `bytes`, but above `fullBytes` only if many connections contribute. */
+  get sharedBytes(): number {
+    return Math.max(this.#cappedBytes, Math.min(this.bytes, CLIENT_UNSENT_LIMITS.fullBytes))
+  }
+
   /** Counts a response until the result is called, or until its client has stalled, which destroys the socket. */
   add(socket: Socket, bytes: number): () => void {
     const sender: Sender = {
@@ -49,20 +59,35 @@ export class UnsentResponses {
       },
       reject: () => {
         socket.destroy()
-        this.#changed()
+        release()
       },
     }
-    this.#memory.add(sender, bytes)
-    this.#changed()
-    return () => {
+    let isCounted = true
+    const release = (): void => {
+      if (!isCounted) return
+      isCounted = false
       this.#memory.release(sender, Infinity)
+      this.#count(socket, -bytes)
       this.#changed()
     }
+    this.#count(socket, bytes)
+    this.#memory.add(sender, bytes)
+    this.#changed()
+    return release
+  }
+
+  #count(socket: Socket, bytes: number): void {
+    const { connectionBytes } = CLIENT_UNSENT_LIMITS
+    const before = this.#bySocket.get(socket) ?? 0
+    const after = before + bytes
+    this.#cappedBytes += Math.min(after, connectionBytes) - Math.min(before, connectionBytes)
+    if (after > 0) this.#bySocket.set(socket, after)
+    else this.#bySocket.delete(socket)
   }
 
   #changed(): void {
     const { softBytes, fullBytes } = CLIENT_UNSENT_LIMITS
-    const level = Number(this.bytes > softBytes) + Number(this.bytes > fullBytes)
+    const level = Number(this.sharedBytes > softBytes) + Number(this.sharedBytes > fullBytes)
     if (level === this.#level) return
     this.#level = level
     this.#tell()
@@ -71,7 +96,14 @@ export class UnsentResponses {
   #tell(): void {
     if (this.#report === undefined) return
     systemClock.clearTimeout(this.#timer)
-    this.#report(this.bytes)
+    this.#report(this.sharedBytes)
+    if (this.#level === 2)
+      noteLimitReached({
+        name: 'unsent_response_bytes',
+        max: CLIENT_UNSENT_LIMITS.fullBytes,
+        remedy: 'Reads of large messages wait. Look for clients on slow links, or add a load balancer.',
+        onlyDelays: true,
+      })
     if (this.#level > 0) this.#timer = systemClock.setTimeout(() => this.#tell(), REPORT_MS).unref()
   }
 }

@@ -92,7 +92,10 @@ const floors = {
   },
   'libs/load-balancer/src': { base: ['pages'], folders: ['managers', 'forwarding', 'connection', 'http'] },
   'libs/write-manager/src': { base: ['config'], folders: ['produce', 'scheduling', 'admin'] },
-  'libs/read-manager/src': { base: ['consumer-directory'], folders: ['consume', 'leases', 'modes'] },
+  'libs/read-manager/src': {
+    base: ['consumer-directory'],
+    folders: ['responses', 'consume', 'leases', 'modes'],
+  },
   'libs/raft/src': {
     base: [],
     folders: [

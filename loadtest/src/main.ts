@@ -217,7 +217,9 @@ program
 program
   .command('footprint')
   .summary('startup time, memory, disk use and idle CPU time')
-  .description('Bundles the package, and measures an empty installation in each mode, and one with idle workers. Needs Linux.')
+  .description(
+    'Bundles the package, and measures an empty installation in each mode, and one with idle workers. Needs Linux.',
+  )
   .action(runs(() => import('./benchmarks/footprint.js')))
 
 program

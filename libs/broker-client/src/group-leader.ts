@@ -39,7 +39,7 @@ export interface LeaderOptions {
   readonly tryTimeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
   /** Checked before each attempt. Returning false cancels the request. */
-  readonly isWanted?: (() => Promise<boolean>) | undefined
+  readonly isWanted?: (() => boolean | Promise<boolean>) | undefined
   /** Called when an attempt has failed, but may have taken effect. */
   readonly onDoubt?: (() => void) | undefined
   /** Overrides the RPC's retry rule for this request. */

@@ -9,7 +9,7 @@ export interface CallOptions {
   /** The timeout for all attempts together. The wait of a long poll is added to it. */
   readonly timeoutMs: number
   /** Checked before each attempt, so that a retry of an abandoned fetch cannot overtake the client's next fetch. */
-  readonly isWanted?: () => Promise<boolean>
+  readonly isWanted?: () => boolean | Promise<boolean>
   /** Cancels a long poll or a query, also in the broker. A change ignores it, so that its outcome stays known. */
   readonly signal?: AbortSignal | undefined
   /** Called when an attempt has failed, but may have taken effect. */

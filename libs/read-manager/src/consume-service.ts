@@ -81,8 +81,7 @@ export class ConsumeService {
     const leftMs = (): number =>
       request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
     // A client that has disconnected may already have received its messages through another read manager.
-    await caller.refresh()
-    if (caller.gone) throw hasLeft()
+    if (!(await caller.isThere())) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
     const bytesMax = Math.min(request.bytesMax ?? Infinity, responseBytesMax)
     const demand: Demand = { topic: request.topic, messagesMax, bytesMax }

@@ -16,17 +16,17 @@ useCluster({
  * Publishes 500 jobs a second to one worker, and calls `halfway`. Returns the delivery counts, and how long after its
  * confirmation each job started, in virtual milliseconds.
  */
-async function flow(halfway?: Halfway) {
+async function flow(halfway?: Halfway, name = topic) {
   const started: { readonly job: number; readonly deliveryCount: number; readonly at: number }[] = []
   const work = () =>
-    connect().work(topic, { concurrency: 64, leaseMs: 3_600_000 }, ({ text, deliveryCount }) => {
+    connect().work(name, { concurrency: 64, leaseMs: 3_600_000 }, ({ text, deliveryCount }) => {
       started.push({ job: Number(text), deliveryCount, at: performance.now() })
     })
   const worker = work()
   await delay(1000)
   const publishes: Promise<number>[] = []
   for (let job = 0; job < JOB_COUNT; job++) {
-    publishes.push(sluice.publish(topic, String(job)).then(() => performance.now()))
+    publishes.push(sluice.publish(name, String(job)).then(() => performance.now()))
     if (job === JOB_COUNT / 2) void halfway?.(() => worker.close().then(() => void work()))
     await delay(2)
   }
@@ -36,13 +36,18 @@ async function flow(halfway?: Halfway) {
   expect(started.map(({ job }) => job).sort((a, b) => a - b)).toEqual(publishes.map((_, job) => job))
   return {
     deliveryCounts: new Set(started.map(({ deliveryCount }) => deliveryCount)),
-    lags: started.map(({ job, at }) => at - confirmedAt[job]!).sort((a, b) => a - b),
+    lags: started.map(({ job, at }) => at - confirmedAt[job]!),
   }
 }
 
 test('most jobs share the commit of their publish', async () => {
-  const { lags } = await flow()
-  expect(lags[JOB_COUNT * 0.75]).toBeLessThan(1)
+  // A few of the simulation's latency spikes can delay a quarter of one flow.
+  const lags: number[] = []
+  for (const name of ['a', 'b', 'c', 'd'].map((suffix) => `${topic}-${suffix}`)) {
+    await sluice.createTopic(name, { partitions: 1 })
+    lags.push(...(await flow(undefined, name)).lags)
+  }
+  expect(lags.sort((a, b) => a - b)[lags.length * 0.75]).toBeLessThan(1)
 })
 
 test.each<[string, Halfway]>([

@@ -1,5 +1,8 @@
 import type { TurnScheduler } from './turn-scheduler.js'
 
+/** Idle hosts tick together, so a keep-alive can arrive this much before the tick to which it belongs. */
+const EARLY_TICKS = 0.05
+
 interface TickerParts {
   readonly scheduler: TurnScheduler
   readonly tickMs: number
@@ -27,7 +30,7 @@ export class Ticker {
 
   /** Since the last tick. At most `idleTicks`, so that a stall of this process does not count against its peers. */
   get skippedTicks(): number {
-    return Math.min(Math.floor(this.#elapsedTicks()), this.#parts.idleTicks)
+    return Math.min(Math.floor(this.#elapsedTicks() + EARLY_TICKS), this.#parts.idleTicks)
   }
 
   /** Call it during a tick. It has no effect if the scheduler has no clock. */

@@ -36,10 +36,8 @@ export class CallerWatch {
     })
   }
 
-  async isThere(): Promise<boolean> {
-    const refreshing = this.refresh()
-    if (refreshing !== undefined) await refreshing
-    return !this.#caller.gone
+  isThere(): boolean | Promise<boolean> {
+    return this.refresh()?.then(() => !this.gone) ?? !this.#caller.gone
   }
 
   onGone(listener: () => void): void {

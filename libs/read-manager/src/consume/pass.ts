@@ -123,7 +123,10 @@ export class Pass {
   }
 
   /** Returns call options that prevent retries once the client has disconnected. */
-  within(timeoutMs: number): { readonly timeoutMs: number; readonly isWanted: () => Promise<boolean> } {
+  within(timeoutMs: number): {
+    readonly timeoutMs: number
+    readonly isWanted: () => boolean | Promise<boolean>
+  } {
     return { timeoutMs: Math.max(timeoutMs, 1), isWanted: () => this.request.caller.isThere() }
   }
 

@@ -2,7 +2,7 @@ import type { PassRequest } from './consume-request.js'
 import type { Watch } from './long-poll.js'
 
 /** The most requests of a line that ask the brokers at once, while there is a backlog. */
-export const TURNS_MAX = 256
+const TURNS_MAX = 256
 
 interface Line {
   /** The functions that give the waiting requests their turn, oldest first. */

@@ -19,7 +19,7 @@ export interface Stage {
   readonly queues: Queues
 }
 
-export interface Clients {
+interface Clients {
   readonly requests: readonly Request[]
   /** The least time between two requests of one client. */
   readonly pauseMs?: number

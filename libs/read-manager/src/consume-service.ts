@@ -81,7 +81,8 @@ export class ConsumeService {
     const leftMs = (): number =>
       request.waitMs === 0 || longPoll.isStopped ? 0 : startedMs + request.waitMs - clock.monotonic()
     // A client that has disconnected may already have received its messages through another read manager.
-    if (!(await caller.isThere())) throw hasLeft()
+    await caller.refresh()
+    if (request.caller.gone) throw hasLeft()
     using _waiting = request.waitMs > 0 ? activity.waiting(request.consumerId) : undefined
     const bytesMax = Math.min(request.bytesMax ?? Infinity, responseBytesMax)
     const demand: Demand = { topic: request.topic, messagesMax, bytesMax }

@@ -49,6 +49,9 @@ export interface PartitionSource {
 /** The minimum timeout for retrying a partition that failed. */
 export const RETRY_MS_MIN = 500
 
+const NONE_SKIPPED: ReadonlyMap<string, number> = new Map()
+const NO_RAFT_GROUPS: ReadonlySet<number> = new Set()
+
 /**
  * One round of reads (a pass) over a topic's partitions for a consume request, in any ack mode. It ends with messages,
  * with proof that every partition is empty, or with a failure.
@@ -58,17 +61,16 @@ export class Pass {
   readonly messages: MessageJson
   /** Counts the batches that arrive from the brokers. */
   readonly reservation: PassReservation
-  /** The number of messages that were deleted before the consumer read them, by partition name. */
-  readonly skipped = new Map<string, number>()
   /** The Raft groups whose responses were lost, and which may have marked messages as delivered. */
   readonly inDoubt = new Set<number>()
-  /** The Raft groups that failed to report what they delivered to an earlier attempt. */
-  readonly notLookedUp = new Set<number>()
   readonly #parts: PassParts
   readonly #deadline: number
   readonly #delivered = new Set<number>()
   /** The partitions that may still have messages, each with the error that kept it from being read. */
   readonly #unfinished = new Map<PartitionInfo, { readonly error: Error; readonly hasMore?: true }>()
+  // Few passes need these two, and an empty collection is not free.
+  #skipped: Map<string, number> | undefined
+  #notLookedUp: Set<number> | undefined
   #bytesLeft: number
   #sliceEnd = SLICE_BYTES
   #visitCount = 0
@@ -82,6 +84,16 @@ export class Pass {
     this.#deadline = parts.clock.monotonic() + parts.limits.timeoutMs - reservation.waitedMs
     this.reservation = reservation
     this.#bytesLeft = reservation.bytesMax
+  }
+
+  /** The number of messages that were deleted before the consumer read them, by partition name. */
+  get skipped(): ReadonlyMap<string, number> {
+    return this.#skipped ?? NONE_SKIPPED
+  }
+
+  /** The Raft groups that failed to report what they delivered to an earlier attempt. */
+  get notLookedUp(): ReadonlySet<number> {
+    return this.#notLookedUp ?? NO_RAFT_GROUPS
   }
 
   /** The error that keeps the consume request from reporting the topic as empty. */
@@ -137,6 +149,11 @@ export class Pass {
     return { consumerId: consumer.id, requestId, attempt, raftGroupIds: [...raftGroupIds] }
   }
 
+  noteSkipped(partition: PartitionInfo, count: number): void {
+    this.#skipped ??= new Map()
+    this.#skipped.set(partition.name, count)
+  }
+
   /** @param fields further JSON fields, each with a comma before it */
   add(partition: PartitionInfo, record: StoredRecord, fields?: string): void {
     this.messages.add(partition.name, record, fields)
@@ -188,7 +205,8 @@ export class Pass {
     return outcomes.flatMap((outcome, i) => {
       const partition = partitions[i]!
       if (outcome.status === 'fulfilled') return [[partition, outcome.value] as const]
-      this.notLookedUp.add(partition.groupId)
+      this.#notLookedUp ??= new Set()
+      this.#notLookedUp.add(partition.groupId)
       this.#suspect(partition)
       return []
     })
@@ -350,7 +368,7 @@ export class Pass {
   #forget(partition: PartitionInfo): void {
     this.#unfinished.delete(partition)
     this.inDoubt.delete(partition.groupId)
-    this.notLookedUp.delete(partition.groupId)
+    this.#notLookedUp?.delete(partition.groupId)
   }
 
   #suspect({ groupId }: PartitionInfo): void {

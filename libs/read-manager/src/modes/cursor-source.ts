@@ -167,7 +167,7 @@ export class CursorSource implements PartitionSource {
         records.reduce((sum, record) => sum + sizeOfRecord(record) + partition.name.length, 0),
       )
     await pass.addAll(records.slice(0, kept), (record) => pass.add(partition, record))
-    if (skipped > 0 && (kept > 0 || records.length === 0)) pass.skipped.set(partition.name, skipped)
+    if (skipped > 0 && (kept > 0 || records.length === 0)) pass.noteSkipped(partition, skipped)
     if (kept > 0) pass.delivered(partition)
     if (kept < records.length)
       this.#surplus.push(this.#requeueOf(partition.groupId, kept === 0 ? 0 : records[kept]!.offset))

@@ -86,7 +86,7 @@ export class LeasedMessages {
     const { consumer, requestId } = pass.request
     pass.reservation.fill(response.batches)
     // A partition that is asked again under the same request id repeats its count.
-    if (response.skipped > 0) pass.skipped.set(partition.name, response.skipped)
+    if (response.skipped > 0) pass.noteSkipped(partition, response.skipped)
     const messages = await messagesOf(partition, response)
     if (response.parts.length > 0 || response.skipped > 0) pass.delivered(partition)
     if (response.lastWaits && !this.lastWaits) pass.withheld(partition)

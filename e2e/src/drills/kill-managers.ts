@@ -32,6 +32,11 @@ export interface KillManagersResult {
 }
 
 const TOPIC = 'killed'
+/**
+ * In a new cluster, the load balancers' attempt clocks jump to the cluster time at different moments. Until they have been
+ * exchanged again, a retry can fail with a retriable error (see `AttemptClock`).
+ */
+const CLOCK_START_MS = 2000
 const PARTITION_MESSAGES_MAX = 1000
 const RECOVERY_LIMIT_MS = 30_000
 /** Each round first waits for this many acknowledgements, so that slow machines are also tested under load. */
@@ -125,6 +130,7 @@ async function killSerially(
   faults: string[],
 ): Promise<number> {
   let kills = 0
+  await delay(CLOCK_START_MS)
   for (let round = 0; round < rounds; round++) {
     const enough = load.count + MESSAGES_BEFORE_ROUND
     await delay(everyMs / 2)

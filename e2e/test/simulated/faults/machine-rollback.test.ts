@@ -128,6 +128,8 @@ test('health names a reverted broker that cannot reach a peer, and clients are s
   const { network } = currentWorld()
   const snapshot = three.snapshot()
   await publish('orders')
+  // Broker 1 must have seen a later position, even if broker 2 leads.
+  await delay(IDLE_MS)
   const heal = network.impair(three.name, two.name, { isCut: true })
 
   three.rollBack(snapshot)

@@ -46,7 +46,7 @@ interface ClientSocketParts {
    * for long, so it keeps its receipt.
    */
   readonly onUnsent: (id: number, receipt?: Uint8Array) => void
-  /** Called when the socket is no longer `isBacklogged`. */
+  /** Called when a large response has left, and the socket is not `isBacklogged`. */
   readonly onRoom: () => void
 }
 

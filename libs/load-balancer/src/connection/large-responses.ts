@@ -9,7 +9,7 @@ interface Parts {
   readonly write: (frame: ServerFrame, onWritten: () => void) => boolean
   /** Called for each response that the client has certainly not received. */
   readonly onUnsent: (id: number, receipt: Uint8Array | undefined) => void
-  /** Called when the responses are no longer `isBacklogged`. */
+  /** Called when a response has left, and the rest are not `isBacklogged`. */
   readonly onRoom: () => void
 }
 
@@ -50,10 +50,9 @@ export class LargeResponses {
     const sizeBytes = serverFrameBytes(frame)
     const uncount = unsent.add(socket, sizeBytes)
     const release = (): void => {
-      const wasBacklogged = this.isBacklogged
       uncount()
       this.#bytes -= sizeBytes
-      if (wasBacklogged && !this.isBacklogged) onRoom()
+      if (!this.isBacklogged) onRoom()
     }
     this.#bytes += sizeBytes
     this.#waiting.push({ frame, onWritten, receipt, release })

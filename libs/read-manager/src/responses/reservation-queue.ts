@@ -24,7 +24,7 @@ export class ReservationQueue {
   readonly #waiting = new Map<string, Set<() => void>>()
   #waitingCount = 0
   #periodStartMs = -Infinity
-  #timer: NodeJS.Timeout | undefined
+  #isPolling = false
 
   constructor(periodMs: number, hasRoom: () => boolean) {
     this.#periodMs = periodMs
@@ -62,7 +62,7 @@ export class ReservationQueue {
     const timer = systemClock.setTimeout(() => leave(expire), timeoutMs).unref()
     line.add(begin)
     this.#waitingCount++
-    this.#timer ??= systemClock.setTimeout(() => this.#poll(), POLL_MS).unref()
+    if (!this.#isPolling) this.#pollLater()
   }
 
   startWaiting(): void {
@@ -82,7 +82,12 @@ export class ReservationQueue {
       this.current = { count: 0, bytes: 0 }
     }
     this.startWaiting()
-    this.#timer =
-      this.#waitingCount === 0 ? undefined : systemClock.setTimeout(() => this.#poll(), POLL_MS).unref()
+    this.#isPolling = false
+    if (this.#waitingCount > 0) this.#pollLater()
+  }
+
+  #pollLater(): void {
+    this.#isPolling = true
+    systemClock.setTimeout(() => this.#poll(), POLL_MS).unref()
   }
 }

@@ -47,6 +47,7 @@ const SANDBOXED = [
   'libs/raft/test/objects/',
   'libs/raft/test/wal/throttle.medium.test.ts',
   'libs/read-manager/test/dead-letter-sweep.test.ts',
+  'libs/read-manager/test/poll-slots.test.ts',
   'libs/read-manager/test/response-budget.test.ts',
   'libs/rpc/test/pending-requests.test.ts',
   'libs/service/test/connection-budget.test.ts',
